@@ -12,7 +12,7 @@ DEV := .venv/.installed-dev
 SOURCES := $(wildcard src benchmarks scripts tests docs/conf.py)
 # Tests need no annotations.
 TYPED := $(wildcard src benchmarks)
-page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/$(folder)/$(1)))
+page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/pages/$(folder)/$(1)))
 TEMPLATES := $(call page_files,templates/*.html)
 SCRIPTS := $(call page_files,assets/*.js)
 STYLES := $(call page_files,styles/*.css) $(call page_files,assets/*.css)

@@ -29,6 +29,7 @@ from benchmarks.sales import paid
 from veltrix.adapters.postgres.connections import find_primary
 from veltrix.app.engines import postgres_settings
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.foundation.planning.model import PROVIDER_LATENCY_S
 from veltrix.lab.browsers.command import execute as browse
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.cluster.local import PLAN_FILE, ClusterError, LocalCluster
@@ -39,9 +40,8 @@ from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions, Payment
 from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.commands import ORGANIZER, new_key
-from veltrix.ops.cluster_files.postgres import SUPERUSER
-from veltrix.ops.cluster_files.topology import SERVICES, Kind
-from veltrix.planning.model import PROVIDER_LATENCY_S
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind
 
 PARTS = ("small", "events", "pair", "ha", "paid")
 Row = tuple[str, str, str]

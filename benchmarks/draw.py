@@ -25,14 +25,14 @@ from veltrix.adapters.sqlite import SqliteLedger, SqliteNotices
 from veltrix.domain.draws.model import DrawPhase
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.foundation.schemas.draw_proof import DrawProof
+from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.lab.browsers.costs import ProcessTree, can_measure, cpu_s_of_request
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.platform import LocalPlatform
 from veltrix.ops.draw_verification import verify
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.queries import Filter
-from veltrix.schemas.draw_proof import DrawProof
-from veltrix.schemas.registration_requests import parse_instant
 
 _POLL_S = 0.1
 _TIMEOUT_S = 600.0

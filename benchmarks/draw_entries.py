@@ -23,17 +23,17 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import Origin
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import NONCE_BYTES, KeyedHashes, Person, encrypt_person
-from veltrix.encoding.wire import encode_command, rfc3339
+from veltrix.features.registrations.order_rows.writer import OrderRowWriter
+from veltrix.formats.encoding.encryption import NONCE_BYTES, KeyedHashes, Person, encrypt_person
+from veltrix.formats.encoding.wire import encode_command, rfc3339
+from veltrix.foundation.records.fact_reader import cursor_at
 from veltrix.lab.load.platform import PlatformError
 from veltrix.ports.journal import Cursor, JournalBatch
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord, Record
 from veltrix.ports.notification.notices import PlannedNotices
-from veltrix.processing.batch import Entry, decide_batch, forget_touched
-from veltrix.processing.loading import load_state
-from veltrix.records.fact_reader import cursor_at
-from veltrix.registrations.order_rows.writer import OrderRowWriter
+from veltrix.services.processing.batch import Entry, decide_batch, forget_touched
+from veltrix.services.processing.loading import load_state
 
 ENTRIES_FOR_A_TICKET = 50
 _OPEN_FOR_S = 5

@@ -41,9 +41,9 @@ from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.commands import CancelEvent
 from veltrix.domain.events.event import PoolSpec
-from veltrix.notification.service import NotificationService
 from veltrix.ports.notification.channel import Attempt, Mail
 from veltrix.ports.notification.notices import Notices, NoticeStatus, PlannedNotices
+from veltrix.services.notification.service import NotificationService
 
 SHORT_QUEUE = 2_000
 ORGANIZERS = 10

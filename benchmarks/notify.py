@@ -30,17 +30,17 @@ from veltrix.adapters.system import SystemEntropy
 from veltrix.adapters.webhook import WebhookPoster
 from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.encoding.encryption import Person, decrypt_payload
-from veltrix.encoding.public_facts import encode_public_fact
-from veltrix.messaging.webhook_endpoints import new_secret
-from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.mail.composition import SenderIdentity
-from veltrix.notification.mail.renderer import Renderer
-from veltrix.notification.notice_data import NoticeData
-from veltrix.notification.service import NotificationService
+from veltrix.features.messaging.webhook_endpoints import new_secret
+from veltrix.formats.encoding.encryption import Person, decrypt_payload
+from veltrix.formats.encoding.public_facts import encode_public_fact
 from veltrix.ports.notification.channel import Mail, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import Notice, NoticeStatus
 from veltrix.ports.notification.settings import Scheme
+from veltrix.services.notification.mail.built_in_texts import built_in_texts
+from veltrix.services.notification.mail.composition import SenderIdentity
+from veltrix.services.notification.mail.renderer import Renderer
+from veltrix.services.notification.notice_data import NoticeData
+from veltrix.services.notification.service import NotificationService
 
 MAILS_GOAL: Final = 2_000
 WEBHOOKS_GOAL: Final = 4_000

@@ -20,19 +20,19 @@ from veltrix.domain.events.event import EventSpec, PoolSpec, Text, TicketType
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import KeyedHashes, Person, encrypt_person, encrypt_secret
-from veltrix.encoding.wire import encode_command
-from veltrix.messaging.webhook_endpoints import new_secret
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.metrics import NoMetrics
-from veltrix.notification.service import NotificationService
-from veltrix.notification.stores import NotificationStores
+from veltrix.features.messaging.webhook_endpoints import new_secret
+from veltrix.formats.encoding.encryption import KeyedHashes, Person, encrypt_person, encrypt_secret
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
-from veltrix.processing.batch import Entry, decide_batch
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.mail.built_in_texts import built_in_texts
+from veltrix.services.notification.metrics import NoMetrics
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.notification.stores import NotificationStores
+from veltrix.services.processing.batch import Entry, decide_batch
 
 ORGANIZER = "acme"
 TERM = Term(1, 1)

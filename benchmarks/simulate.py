@@ -26,17 +26,13 @@ from veltrix.lab.simulator.plans import PlannedWorkload
 
 GOAL: Final = 100.0
 COMMANDS_GOAL: Final = 20.0
-_REGISTRATION: Final = (
-    "server", "site", "invoices", "door", "imports", "printing", "payments", "series", "organizers",
-    "messaging", "jobs", "registrations", "events", "commands", "records", "schemas", "spreadsheets", "web",
-    "wallets",
-)  # fmt: skip
+_REGISTRATION: Final = ("services/registration", "pages", "features", "foundation")
 _PARTS: Final = (
     *((f"veltrix/{package}/", "registration") for package in _REGISTRATION),
-    ("veltrix/processing", "processing"),
-    ("veltrix/notification", "notification"),
+    ("veltrix/services/processing", "processing"),
+    ("veltrix/services/notification", "notification"),
     ("veltrix/domain", "deciding and values"),
-    ("veltrix/encoding", "deciding and values"),
+    ("veltrix/formats/encoding", "deciding and values"),
     ("veltrix/lab/simulator/loop", "the event loop"),
     ("asyncio", "the event loop"),
     ("veltrix/lab/simulator/network", "the network"),

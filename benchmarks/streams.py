@@ -16,10 +16,10 @@ from veltrix.app.connections import max_connections
 from veltrix.app.process import raise_file_limit
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.foundation.web.links import OFFSET_UNKNOWN, Links
 from veltrix.lab.load.client import Target, request_bytes
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
-from veltrix.web.links import OFFSET_UNKNOWN, Links
 
 _OFFSET = rb'"offset":\s*(\d+)'
 _STATUS = rb"HTTP/1\.1 (\d+)"

@@ -10,7 +10,7 @@ from typing import Any
 from veltrix import cli
 from veltrix.observability.checker import Checker
 from veltrix.observability.metrics import Metrics
-from veltrix.processing.lagging import LagWatch
+from veltrix.services.processing.lagging import LagWatch
 
 DISABLED_METRICS = (
     "answered", "appended", "waited", "line", "gauge", "batch", "decided", "progress", "oldest_undecided",

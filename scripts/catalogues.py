@@ -1,4 +1,4 @@
-"""Maintains the gettext catalogues in src/veltrix/texts."""
+"""Maintains the gettext catalogues in src/veltrix/formats/texts."""
 
 import argparse
 import io
@@ -12,11 +12,11 @@ from babel import Locale, UnknownLocaleError, localedata
 from babel.messages import Catalog, Message
 from babel.messages.pofile import PoFileError, read_po, write_po
 
-from veltrix.texts import CATALOGUES, STANDARD_LANGUAGES
-from veltrix.texts.catalogues import Entry, is_usable, plural_formula
-from veltrix.texts.plurals import form_indexes
+from veltrix.formats.texts import CATALOGUES, STANDARD_LANGUAGES
+from veltrix.formats.texts.catalogues import Entry, is_usable, plural_formula
+from veltrix.formats.texts.plurals import form_indexes
 
-FOLDER = Path(__file__).parents[1] / "src" / "veltrix" / "texts"
+FOLDER = Path(__file__).parents[1] / "src" / "veltrix" / "formats" / "texts"
 SOURCE = "source.pot"
 HEADER = r"""msgid ""
 msgstr ""

@@ -13,9 +13,16 @@ from mypy.plugin import AttributeContext, MethodContext, Plugin
 from mypy.types import Type
 
 _SOURCE = Path(__file__).resolve().parents[1] / "src" / "veltrix"
-_STORAGE = ("domain", "encoding", "schemas", "adapters", "lab")
+_STORAGE = ("domain", "formats/encoding", "foundation/schemas", "adapters", "lab")
 """The lab's invariants check what is stored, so they must not depend on the accessors."""
-_SCHEDULING = ("events", "organizers/bulk", "series", "console/setup", "console/tickets", "console/series")
+_SCHEDULING = (
+    "features/events",
+    "features/organizers/bulk",
+    "features/series",
+    "pages/console/setup",
+    "pages/console/tickets",
+    "pages/console/series",
+)
 """The packages that set and move times."""
 
 
@@ -51,8 +58,8 @@ _RESTRICTIONS = {
         ("domain.orders.registration.Registration", ("seats", "active_tickets"), _ITEMS),
         ("domain.events.event.EventSpec", ("starts_local", "ends_local"), _TIMES),
         ("domain.events.days.Day", ("starts_local", "ends_local"), _TIMES),
-        ("schemas.events.EventOut", ("starts_at", "ends_at", "start_time", "end_time"), _TIMES),
-        ("schemas.days.DayOut", ("starts_at", "ends_at"), _TIMES),
+        ("foundation.schemas.events.EventOut", ("starts_at", "ends_at", "start_time", "end_time"), _TIMES),
+        ("foundation.schemas.days.DayOut", ("starts_at", "ends_at"), _TIMES),
     )
     for member in members
 }

@@ -16,8 +16,8 @@ from benchmarks.cluster import new_cluster
 from veltrix.adapters.postgres.connections import find_primary
 from veltrix.app.engines import postgres_settings
 from veltrix.lab.load.platform import LocalPlatform, shipped_environment
-from veltrix.ops.cluster_files.postgres import SUPERUSER
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 VELTRIX = (sys.executable, "-m", "veltrix")
 _PENDING = """

@@ -10,7 +10,7 @@ from benchmarks.events import event_body, import_lines
 from tests.support.filling.served import FULL_SCOPES, URL, config_of, moved_clock, new_key
 from veltrix.app.embedded import embedded
 from veltrix.domain.limits import DAY_MS
-from veltrix.server.service import RegistrationService
+from veltrix.services.registration.service import RegistrationService
 
 YOUNG, OLD = "young", "old"
 ORDERS = 25

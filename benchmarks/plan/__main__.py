@@ -21,16 +21,16 @@ import psutil
 
 from benchmarks import servers
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.foundation.planning import inputs
+from veltrix.foundation.planning.model import load_of
+from veltrix.foundation.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, busiest, predict
+from veltrix.foundation.planning.results import Prediction
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.browsers.options import DEFAULT_RELOAD_SHARE, BrowserOptions
 from veltrix.lab.calibration.journeys import PEOPLE, Usage, measure_costs
 from veltrix.lab.load.options import LoadOptions, Mix, Payment
 from veltrix.lab.load.platform import LocalPlatform
-from veltrix.planning import inputs
-from veltrix.planning.model import load_of
-from veltrix.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, busiest, predict
-from veltrix.planning.results import Prediction
 
 _TIMEOUT_S = 300.0
 _CORES_TAKEN = 0.5

@@ -14,9 +14,9 @@ from tempfile import TemporaryDirectory
 
 from tests.support.deploy.nginx import nginx
 from tests.support.engines import free_port
+from veltrix.foundation.planning.inputs import Tls
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.calibration.handshakes import handshake_costs
-from veltrix.planning.inputs import Tls
 
 _CONNECTIONS = 300
 _ROUNDS = 3

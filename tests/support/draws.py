@@ -22,7 +22,7 @@ from veltrix.domain.draws import protocol
 from veltrix.domain.events.event import Draw, DrawPhase, Event, EventSpec, Waitlist
 from veltrix.domain.facts import Fact
 from veltrix.domain.orders.registration import Registration
-from veltrix.encoding.wire import rfc3339
+from veltrix.formats.encoding.wire import rfc3339
 
 OPEN_FOR_MS = 600_000
 SECRET = "5e" * 32

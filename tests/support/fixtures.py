@@ -6,7 +6,7 @@ Use `pytest.mark.usefixtures`.
 import pytest
 
 from veltrix.domain import limits
-from veltrix.messaging import message_sending
+from veltrix.features.messaging import message_sending
 
 
 @pytest.fixture

@@ -19,13 +19,13 @@ from veltrix.domain.events.event import PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentMethod
-from veltrix.journal.balance import BalanceCheck
-from veltrix.journal.conversion import FactConverter
-from veltrix.journal.journal import Journal
-from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.journal.balance import BalanceCheck
+from veltrix.features.journal.conversion import FactConverter
+from veltrix.features.journal.journal import Journal
+from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.foundation.web.meters import NoMeters
 from veltrix.ops.journal_audit import JournalAudit
 from veltrix.ports.journal import RowFilter
-from veltrix.web.meters import NoMeters
 
 
 class FactList:

@@ -9,7 +9,7 @@ from translate.storage import pypo
 
 from scripts.catalogues import FOLDER, create, read
 from tests.support.e2e.running import ServerProcess
-from veltrix.texts import LANGUAGES, STANDARD_LANGUAGES
+from veltrix.formats.texts import LANGUAGES, STANDARD_LANGUAGES
 
 _ARABIC = str.maketrans(string.ascii_letters, 2 * "ابتثجحخدذرزسشصضطظعغفقكلمنه")
 

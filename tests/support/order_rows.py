@@ -7,13 +7,13 @@ import msgspec
 
 from veltrix.adapters.memory import MemoryOrderRows
 from veltrix.adapters.system import SystemClock, SystemEntropy
+from veltrix.features.registrations.order_rows.reader import EventOrders, OrderRows
+from veltrix.features.registrations.order_rows.search_text import decrypt_texts, search_text
+from veltrix.features.registrations.order_rows.text_writer import write_text_page
+from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.ports.order_rows import Label
 from veltrix.ports.paging import all_events, all_registrations
 from veltrix.ports.queries import Filter
-from veltrix.registrations.order_rows.reader import EventOrders, OrderRows
-from veltrix.registrations.order_rows.search_text import decrypt_texts, search_text
-from veltrix.registrations.order_rows.text_writer import write_text_page
-from veltrix.schemas.personal_data import decrypt_registrations
 
 
 async def contents(orders: EventOrders) -> dict:

@@ -11,8 +11,8 @@ import pytest
 
 from tests.support.paths import SUPPORT
 from tests.support.programs import installed
-from veltrix.printing import typesetting
-from veltrix.printing.typesetting import font_folders
+from veltrix.features.printing import typesetting
+from veltrix.features.printing.typesetting import font_folders
 
 
 def pytest_configure():

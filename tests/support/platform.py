@@ -40,14 +40,13 @@ from veltrix.adapters.memory import (
     MemoryVault,
 )
 from veltrix.adapters.system import SystemClock, SystemEntropy
-from veltrix.commands.settings import Settings
 from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
-from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.mail.composition import SenderIdentity
-from veltrix.notification.mail.previews import TemplatePreviews
+from veltrix.foundation.commands.settings import Settings
+from veltrix.foundation.web.authentication import new_api_key
+from veltrix.foundation.web.meters import NoMeters
 from veltrix.observability.metrics import NullMetrics
 from veltrix.observability.tracing import OFF
 from veltrix.ports.access import ApiKey, Scope
@@ -55,11 +54,12 @@ from veltrix.ports.log import Appended, LogRecord, Record
 from veltrix.ports.notification.accounts import InboxPage, InboxPosition
 from veltrix.ports.notification.channel import Attempt, SendOutcome, UrlRejection, UrlRejectionReason
 from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.processing.service import ProcessingService
-from veltrix.server.service import RegistrationService
-from veltrix.server.wiring.foundation import Externals
-from veltrix.web.authentication import new_api_key
-from veltrix.web.meters import NoMeters
+from veltrix.services.notification.mail.built_in_texts import built_in_texts
+from veltrix.services.notification.mail.composition import SenderIdentity
+from veltrix.services.notification.mail.previews import TemplatePreviews
+from veltrix.services.processing.service import ProcessingService
+from veltrix.services.registration.service import RegistrationService
+from veltrix.services.registration.wiring.foundation import Externals
 
 EVENT: dict[str, Any] = {
     "slug": "party",

@@ -7,10 +7,10 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from veltrix.cli.app import app
-from veltrix.notification.mail.built_in_texts import built_in_texts
+from veltrix.services.notification.mail.built_in_texts import built_in_texts
 
 _MODULES = (
-    *("app.cluster", "app.embedded", "app.process", "app.serving", "server.service"),
+    *("app.cluster", "app.embedded", "app.process", "app.serving", "services.registration.service"),
     *(f"app.cluster_services.{name}" for name in ("notification", "processing", "registration", "ticker")),
     *("cli.common.failures", "cli.common.output", "cli.serve", "lab.simulator.explore"),
     *("ops.backup", "ops.move", "ops.restoring.backup_copy", "ops.restoring.ports", "ops.restoring.restore"),

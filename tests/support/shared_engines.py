@@ -37,9 +37,9 @@ from tests.support.engines import (
 )
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged_account
-from veltrix.ops.cluster_files.generator import format_assignments
-from veltrix.ops.cluster_files.kafka import KafkaNode
-from veltrix.ops.cluster_files.kafka import properties as kafka_properties
+from veltrix.ops.setup.cluster_files.generator import format_assignments
+from veltrix.ops.setup.cluster_files.kafka import KafkaNode
+from veltrix.ops.setup.cluster_files.kafka import properties as kafka_properties
 
 HOST = "127.0.0.1"
 POSTGRES = f"postgres-{os.environ.get('PYTEST_XDIST_WORKER', 'main')}"

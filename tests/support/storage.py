@@ -21,9 +21,9 @@ from veltrix.adapters.sqlite.schema import event_of, event_row
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.wire import decode_fact, encode_fact
+from veltrix.formats.encoding.wire import decode_fact, encode_fact
 from veltrix.ports.ledger import Changes
-from veltrix.processing import processor
+from veltrix.services.processing import processor
 
 RELOAD_SHARE = 1 / 3
 """The share of batches after which the decider reloads. The others still test the state that it keeps."""

@@ -10,7 +10,7 @@ from urllib.parse import quote_plus
 import httpx2
 from authlib.integrations.httpx_client import AsyncOAuth2Client, OAuthError
 
-from veltrix.outbound.route import DIRECT, Route, default_tls
+from veltrix.adapters.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.identity import Identity, Request
 from veltrix.ports.system import Clock

@@ -12,10 +12,10 @@ from typing import Any, Final
 
 from veltrix.app.http_protocol import HttpProtocol, Outbox, StaticResponseCache, refusal
 from veltrix.domain import limits
+from veltrix.foundation.web.rate_limits import client_network, is_in_networks
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
-from veltrix.web.rate_limits import client_network, is_in_networks
 
 _log = get_logger("http")
 

@@ -55,24 +55,24 @@ from veltrix.app.service_settings import mail_transport_of, registration_setting
 from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_bounds, watch_registration, watch_storage
 from veltrix.config import Config
-from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import first_offset
-from veltrix.notification.service import NotificationService
 from veltrix.observability.checker import Checker
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
+from veltrix.pages.console.common.sessions import SignIns
 from veltrix.ports.feed import Feed, Replies
 from veltrix.ports.log import Appended, Log, Record
 from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.system import Clock, Entropy
-from veltrix.processing.service import ProcessingService
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.processing.service import ProcessingService
 
 if TYPE_CHECKING:
-    from veltrix.server.service import RegistrationService
+    from veltrix.services.registration.service import RegistrationService
 
 
 @dataclass(slots=True)

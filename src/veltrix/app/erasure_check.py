@@ -16,8 +16,12 @@ from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.log import Log
 from veltrix.ports.vault import Vault
-from veltrix.processing.erasures import count_restored_erased_keys, repeat_erasures, undecided_erasures
-from veltrix.processing.service import ProcessingService
+from veltrix.services.processing.erasures import (
+    count_restored_erased_keys,
+    repeat_erasures,
+    undecided_erasures,
+)
+from veltrix.services.processing.service import ProcessingService
 
 _log = get_logger("serve")
 _POLL_S: Final = 0.01

@@ -21,7 +21,7 @@ from starlette.types import Message, Scope
 from uvicorn.server import ServerState
 
 from veltrix.domain import limits
-from veltrix.web.shared_content import REPEATABLE, Repeat
+from veltrix.foundation.web.shared_content import REPEATABLE, Repeat
 
 _STATUS_LINES: Final = {
     status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n".encode() for status in HTTPStatus

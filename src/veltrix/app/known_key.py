@@ -12,7 +12,7 @@ from typing import Any, Final
 from veltrix.adapters.master_key import derive
 from veltrix.adapters.sqlite.database import query_file
 from veltrix.adapters.sqlite.tables import MembersFile, OutreachFile
-from veltrix.encoding.encryption import DecryptionError, decrypt_secret, members_key
+from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret, members_key
 
 _SECRETS: Final = "SELECT endpoint, id, sealed FROM secrets ORDER BY created_ms DESC LIMIT 100"
 _MEMBERS: Final = """

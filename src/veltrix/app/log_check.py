@@ -20,7 +20,7 @@ from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.feed import Feed
 from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, PartitionHead, Term
 from veltrix.ports.log import Log
-from veltrix.processing.batch import record_hash
+from veltrix.services.processing.batch import record_hash
 
 _log = get_logger("registration")
 

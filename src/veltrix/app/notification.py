@@ -14,8 +14,12 @@ from veltrix.app.telemetry import watch_bounds
 from veltrix.app.throttle import MailThrottle
 from veltrix.config import Config
 from veltrix.domain.credentials import Signer
-from veltrix.invoices.attachments import InvoiceAttachments
-from veltrix.notification.service import NotificationService
+from veltrix.features.invoices.attachments import InvoiceAttachments
+from veltrix.foundation.records.brandings import BrandingStore
+from veltrix.foundation.records.mail_accounts import MailAccountStore
+from veltrix.foundation.records.message_barriers import MessageBarrierStore
+from veltrix.foundation.records.presentations import PresentationStore
+from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
 from veltrix.ports.documents import Documents
@@ -25,11 +29,7 @@ from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
-from veltrix.records.brandings import BrandingStore
-from veltrix.records.mail_accounts import MailAccountStore
-from veltrix.records.message_barriers import MessageBarrierStore
-from veltrix.records.presentations import PresentationStore
-from veltrix.records.withheld_mails import WithheldMailStore
+from veltrix.services.notification.service import NotificationService
 
 
 @dataclass(frozen=True, slots=True)

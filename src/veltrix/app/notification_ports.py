@@ -13,6 +13,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Protocol
 
 from veltrix.adapters.master_key import derive
+from veltrix.adapters.outbound.guard import GuardedSockets
 from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
@@ -21,15 +22,14 @@ from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory, master_key_of, signer_of
 from veltrix.app.service_settings import microsoft_login, notification_config, route_of
 from veltrix.config import Config
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.mail_routing import MailRouter
-from veltrix.notification.stores import NotificationStores
-from veltrix.outbound.guard import GuardedSockets
 from veltrix.ports.notification.accounts import MailAccounts
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.registration import NotificationPorts
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.mail_routing import MailRouter
+from veltrix.services.notification.stores import NotificationStores
 
 if TYPE_CHECKING:
     from veltrix.adapters.postgres import PostgresNotices  # the base install has no asyncpg
@@ -98,8 +98,8 @@ def notification_ports_of(
     stack: AsyncExitStack,
 ) -> NotificationPorts:
     """Build the notification ports of the registration service. Template previews use `settings`."""
-    from veltrix.notification.mail.built_in_texts import built_in_texts
-    from veltrix.notification.mail.previews import TemplatePreviews
+    from veltrix.services.notification.mail.built_in_texts import built_in_texts
+    from veltrix.services.notification.mail.previews import TemplatePreviews
 
     destinations = destinations_of(config)
     stack.push_async_callback(destinations.close)

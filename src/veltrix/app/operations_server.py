@@ -16,10 +16,10 @@ from msgspec.structs import asdict
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from veltrix.domain import limits
+from veltrix.foundation.web import fallback_page
+from veltrix.foundation.web.outage_retries import WAITING_HEADER
 from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, is_ready
 from veltrix.observability.metrics import Metrics
-from veltrix.web import fallback_page
-from veltrix.web.outage_retries import WAITING_HEADER
 
 Headers = list[tuple[bytes, bytes]]
 PROBES: Final = ("/livez", "/readyz", "/metrics", "/hot-events")

@@ -16,6 +16,7 @@ from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.process import child_environment
 from veltrix.config import Config
 from veltrix.domain import limits
+from veltrix.features.registrations.people_index import PeopleIndex
 from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.people_search import (
     Counts,
@@ -27,7 +28,6 @@ from veltrix.ports.people_search import (
 )
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
-from veltrix.registrations.people_index import PeopleIndex
 
 _LENGTH_BYTES: Final = 8
 

@@ -23,11 +23,11 @@ from veltrix.app.service_settings import (
     payment_providers_of,
     route_of,
 )
-from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.config.model import ENVIRONMENT_PREFIX, FILE_VARIABLE, SETTINGS
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.foundation.commands.settings import Settings
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
 from veltrix.ports.members import Members
@@ -36,7 +36,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import ConsolePorts, Ports
 
 if TYPE_CHECKING:
-    from veltrix.server.service import RegistrationService
+    from veltrix.services.registration.service import RegistrationService
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,8 +61,8 @@ def build_registration_service(
 ) -> RegistrationService:
     """Build the registration service for a server that listens on `port`."""
     # Imported lazily: `veltrix serve` starts faster if only its HTTP processes load these modules.
-    from veltrix.server.service import RegistrationService
-    from veltrix.server.wiring.foundation import Externals
+    from veltrix.services.registration.service import RegistrationService
+    from veltrix.services.registration.wiring.foundation import Externals
 
     notification_ports = notification_ports_of(
         config,

@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from veltrix import __version__
+from veltrix.adapters.outbound.route import Route
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.adapters.smtp import Security, SmtpChannel
@@ -18,18 +19,17 @@ from veltrix.adapters.system import SystemClock
 from veltrix.adapters.wallets.apple import ApplePushes
 from veltrix.adapters.wallets.google import GoogleObjects
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
-from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.config.model import is_loopback
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import QUICKNET
 from veltrix.domain.mail.budget import MailBudget
-from veltrix.formatting.email_addresses import mailable_email
-from veltrix.notification.config import NotificationConfig
+from veltrix.formats.formatting.email_addresses import mailable_email
+from veltrix.formats.wallets.pass_content import InvalidWalletCredentials, WalletPassFiles, WalletPassLinks
+from veltrix.foundation.commands.settings import Settings
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
-from veltrix.outbound.route import Route
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.notification.accounts import MicrosoftApp
@@ -38,7 +38,7 @@ from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.system import Clock
 from veltrix.ports.wallets import PassObjects, PassPushes
-from veltrix.wallets.pass_content import InvalidWalletCredentials, WalletPassFiles, WalletPassLinks
+from veltrix.services.notification.config import NotificationConfig
 
 
 def route_of(config: Config) -> Route:
@@ -131,7 +131,7 @@ def wallet_pass_builders(config: Config) -> tuple[WalletPassFiles | None, Wallet
 # Cached, so that the files are not read again each time the settings are rebuilt.
 @lru_cache(maxsize=1)
 def _apple_passes(certificates: Path, key: Path) -> WalletPassFiles:
-    from veltrix.wallets.apple import ApplePasses  # few need it, and it takes long to import
+    from veltrix.formats.wallets.apple import ApplePasses  # few need it, and it takes long to import
 
     try:
         return ApplePasses(certificates.read_bytes(), key.read_bytes())
@@ -141,7 +141,7 @@ def _apple_passes(certificates: Path, key: Path) -> WalletPassFiles:
 
 @lru_cache(maxsize=1)
 def _google_passes(issuer: str, account: Path) -> WalletPassLinks:
-    from veltrix.wallets.google import GooglePasses  # rarely needed, and slow to import
+    from veltrix.formats.wallets.google import GooglePasses  # rarely needed, and slow to import
 
     try:
         return GooglePasses(issuer, account.read_bytes())

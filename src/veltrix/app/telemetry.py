@@ -21,7 +21,7 @@ from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.system import Clock, Entropy
 
 if TYPE_CHECKING:
-    from veltrix.server.service import RegistrationService
+    from veltrix.services.registration.service import RegistrationService
 
 _log = get_logger("metrics")
 

@@ -48,7 +48,7 @@ def backup(
     """
     config = load_config(file, data=data).config
     from veltrix.cli.common.failures import Failure, no_data
-    from veltrix.manual import MANUAL
+    from veltrix.formats.manual import MANUAL
 
     if config.clustered:
         raise Failure(

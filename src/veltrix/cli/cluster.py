@@ -21,7 +21,7 @@ from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, load_con
 if TYPE_CHECKING:
     from veltrix.config import Config
     from veltrix.lab.cluster.local import LocalCluster, Status
-    from veltrix.ops.cluster_files.topology import Node
+    from veltrix.ops.setup.cluster_files.topology import Node
 
 app = typer.Typer(no_args_is_help=True)
 app.add_typer(cluster_settings.app, name="settings")
@@ -216,7 +216,7 @@ def kill(
     as_json: Json = False,
 ) -> None:
     """Kill processes immediately (SIGKILL). `up` or `restart` starts them again."""
-    from veltrix.ops.cluster_files.topology import Kind
+    from veltrix.ops.setup.cluster_files.topology import Kind
 
     def kill_nodes(local_cluster: LocalCluster, nodes: Sequence[Node]) -> None:
         if not server:
@@ -407,7 +407,7 @@ def _print_status(local_cluster: LocalCluster, statuses: Sequence[Status], as_js
     """Print all processes."""
     from veltrix.cli.common.output import print_json, print_table
     from veltrix.lab.cluster.monitoring import Monitoring
-    from veltrix.ops.cluster_files.topology import Kind
+    from veltrix.ops.setup.cluster_files.topology import Kind
 
     watchers = Monitoring(local_cluster).status()
     urls = [f"http://{node.endpoint('http')}" for node in local_cluster.plan.nodes_of(Kind.REGISTRATION)]

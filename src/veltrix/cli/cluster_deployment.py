@@ -20,7 +20,7 @@ from veltrix.cli.cluster_hosts import (
 from veltrix.cli.common.options import Json
 
 if TYPE_CHECKING:
-    from veltrix.ops.cluster_deployment.deployment import Deployment
+    from veltrix.ops.setup.cluster_deployment.deployment import Deployment
 
 Package = Annotated[
     Path | None,
@@ -45,8 +45,8 @@ def deploy(
     Installs programs, a firewall, the public certificate and monitoring.
     Can be repeated: applies changed settings or a new package, one host at a time.
     """
-    from veltrix.ops.cluster_deployment.deployment import GRAFANA_PASSWORD_FILE
-    from veltrix.ops.cluster_files.monitoring import PORTS
+    from veltrix.ops.setup.cluster_deployment.deployment import GRAFANA_PASSWORD_FILE
+    from veltrix.ops.setup.cluster_files.monitoring import PORTS
 
     with _deployment(directory, hosts or (), package, is_recovery=install_only) as deployment:
         deployment.run("install" if install_only else "deploy")
@@ -124,9 +124,9 @@ def _deployment(
     directory: Path, hosts: Sequence[str] = (), package: Path | None = None, *, is_recovery: bool = False
 ) -> Iterator[Deployment]:
     from veltrix.cli.common.failures import Failure
-    from veltrix.ops.cluster_deployment.deployment import Deployment, PlaybookFailed, locked
-    from veltrix.ops.cluster_deployment.package import cluster_package
-    from veltrix.ops.cluster_files.inputs import read_inputs
+    from veltrix.ops.setup.cluster_deployment.deployment import Deployment, PlaybookFailed, locked
+    from veltrix.ops.setup.cluster_deployment.package import cluster_package
+    from veltrix.ops.setup.cluster_files.inputs import read_inputs
 
     with locked(directory):
         inputs = read_inputs(directory, hosts)

@@ -11,7 +11,7 @@ from veltrix.cli.common.options import ConfigFile, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.config import Config
-    from veltrix.ops.cluster_files.inputs import Inputs
+    from veltrix.ops.setup.cluster_files.inputs import Inputs
 
 DEFAULT_DIRECTORY: Final = Path("cluster")
 Hosts = Annotated[
@@ -38,9 +38,9 @@ def generate(
     Can be repeated: keeps passwords and keys, and renews the certificates.
     """
     from veltrix.cli.common.output import console, print_json, warn
-    from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
-    from veltrix.ops.cluster_files.inputs import PUBLIC_CERTIFICATE, read_inputs
-    from veltrix.ops.cluster_files.public_certificate import read_acme_account
+    from veltrix.ops.setup.cluster_files.hosts import open_credentials, write_archives
+    from veltrix.ops.setup.cluster_files.inputs import PUBLIC_CERTIFICATE, read_inputs
+    from veltrix.ops.setup.cluster_files.public_certificate import read_acme_account
 
     inputs = read_inputs(directory, hosts or [])
     check_certificate(directory, inputs, only_warn=True)
@@ -62,7 +62,7 @@ def copy_reminder(directory: Path) -> str:
 
 def warn_of_omitted_mails(inputs: Inputs) -> None:
     from veltrix.cli.common.output import warn
-    from veltrix.ops.cluster_files.alert_mails import omission_reason
+    from veltrix.ops.setup.cluster_files.alert_mails import omission_reason
 
     if reason := omission_reason(inputs.settings):
         warn(f"Alertmanager sends no mails, because {reason}. You still get the built-in alerts.")
@@ -71,8 +71,8 @@ def warn_of_omitted_mails(inputs: Inputs) -> None:
 def check_certificate(directory: Path, inputs: Inputs, *, only_warn: bool) -> None:
     """Refuse a supplied certificate that browsers would reject. A recovery must go on with a warning."""
     from veltrix.cli.common.output import warn
-    from veltrix.ops.cluster_files.inputs import PUBLIC_CERTIFICATE, invalid_input
-    from veltrix.ops.cluster_files.public_certificate import rejection_reason
+    from veltrix.ops.setup.cluster_files.inputs import PUBLIC_CERTIFICATE, invalid_input
+    from veltrix.ops.setup.cluster_files.public_certificate import rejection_reason
 
     file = directory / PUBLIC_CERTIFICATE
     if inputs.public_certificate and (
@@ -103,7 +103,7 @@ def grant(file: ConfigFile = None, as_json: Json = False) -> None:
     from veltrix.adapters.kafka.acls import create_acls
     from veltrix.adapters.system import SystemClock
     from veltrix.app.engines import StartupWait, kafka_settings
-    from veltrix.ops.cluster_files.kafka import TOPIC_ACCESS
+    from veltrix.ops.setup.cluster_files.kafka import TOPIC_ACCESS
 
     settings = kafka_settings(config, "veltrix-grant")
     startup_wait = StartupWait(SystemClock(), config.operations.start_wait_s)

@@ -17,8 +17,8 @@ from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
 
 if TYPE_CHECKING:
+    from veltrix.foundation.schemas.draw_proof import DrawProof
     from veltrix.ops.draw_verification import Verification
-    from veltrix.schemas.draw_proof import DrawProof
 
 _WEAKNESSES: Final = {
     "no_beacon": "no beacon was used, so the operator could have known and steered the result",

@@ -18,7 +18,7 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import OnUnknown, Scheme
 
 if TYPE_CHECKING:
-    from veltrix.messaging.webhook_endpoints import EndpointService, EndpointWithSecret
+    from veltrix.features.messaging.webhook_endpoints import EndpointService, EndpointWithSecret
     from veltrix.ports.notification.settings import Endpoint
     from veltrix.ports.registration import NotificationPorts
 
@@ -70,7 +70,7 @@ def create(
 
     async def create_endpoint(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
-        from veltrix.messaging.webhook_endpoints import EndpointIn
+        from veltrix.features.messaging.webhook_endpoints import EndpointIn
 
         body = request_body(EndpointIn, fields)
         request_id = SystemEntropy().token(16).hex()
@@ -160,7 +160,7 @@ def change(
     }  # fmt: skip
 
     async def apply_change(service: EndpointService, stored: Endpoint) -> dict[str, Any]:
-        from veltrix.messaging.webhook_endpoints import EndpointChange
+        from veltrix.features.messaging.webhook_endpoints import EndpointChange
 
         body = request_body(
             EndpointChange, {name: value for name, value in options.items() if value is not None}
@@ -207,7 +207,7 @@ def rotate(
 
     async def rotate_secret(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
-        from veltrix.messaging.webhook_endpoints import RotateBody
+        from veltrix.features.messaging.webhook_endpoints import RotateBody
 
         body = request_body(RotateBody, {"overlap_s": overlap_s} | ({"scheme": scheme} if scheme else {}))
         service = _service(ports)
@@ -276,7 +276,7 @@ def _print(result: dict[str, Any], as_json: bool = True, text: str = "") -> None
 
 
 async def _get_endpoint(ports: NotificationPorts, endpoint_id: str) -> Endpoint:
-    from veltrix.web.problems import Problem
+    from veltrix.foundation.web.problems import Problem
 
     endpoint = await ports.notification_settings.endpoint(endpoint_id)
     if endpoint is None:
@@ -286,7 +286,7 @@ async def _get_endpoint(ports: NotificationPorts, endpoint_id: str) -> Endpoint:
 
 def _service(ports: NotificationPorts) -> EndpointService:
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.messaging.webhook_endpoints import EndpointService
+    from veltrix.features.messaging.webhook_endpoints import EndpointService
 
     return EndpointService(ports, SystemClock(), SystemEntropy())
 

@@ -51,7 +51,7 @@ def list_(
 
 
 def _event_json(view: EventView) -> dict[str, Any]:
-    from veltrix.formatting.formats import format_iso_local
+    from veltrix.formats.formatting.formats import format_iso_local
 
     event = view.event
     return {

@@ -52,7 +52,7 @@ def create(
     config = platform_config(file, data)
     refuse_alias(config, organizer)
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.web.authentication import new_api_key
+    from veltrix.foundation.web.authentication import new_api_key
 
     stored, key = new_api_key(organizer, scope or [Scope.WRITE], SystemEntropy(), SystemClock(), label)
 

@@ -22,7 +22,7 @@ from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
     from veltrix.config import Config
-    from veltrix.console.common.sessions import SignIns
+    from veltrix.pages.console.common.sessions import SignIns
 
 T = TypeVar("T")
 
@@ -47,8 +47,8 @@ def invite(
     check_organizer(organizer)
     config = platform_config(file, data)
     refuse_alias(config, organizer)
-    from veltrix.console.common.sessions import Profile
-    from veltrix.formatting.email_addresses import InvalidAddress, accepted_email
+    from veltrix.formats.formatting.email_addresses import InvalidAddress, accepted_email
+    from veltrix.pages.console.common.sessions import Profile
 
     try:
         address = accepted_email(email, config.notification.private_domains) if email else ""
@@ -128,8 +128,8 @@ def with_sign_ins(config: Config, action: Callable[[SignIns], Awaitable[T]]) -> 
     import asyncio
 
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.console.common.sessions import SignIns
     from veltrix.ops.stores import links_signer, members
+    from veltrix.pages.console.common.sessions import SignIns
 
     async def run() -> T:
         async with members(config) as store:

@@ -136,7 +136,7 @@ def show(
     async def read(ports: NotificationPorts) -> dict[str, Any] | None:
         import msgspec
 
-        from veltrix.messaging.notices import attempt_out
+        from veltrix.features.messaging.notices import attempt_out
         from veltrix.ports.notification.notices import NoticeFilter
 
         deliveries = await ports.deliveries.search(NoticeFilter(ids=(notice,)), before=None, limit=1)
@@ -220,7 +220,7 @@ def _request_action(
 
     async def request(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.adapters.system import SystemClock
-        from veltrix.messaging.notices import build_notice_action, with_replay_defaults
+        from veltrix.features.messaging.notices import build_notice_action, with_replay_defaults
         from veltrix.ports.notification.admin_actions import AdminActionKind
 
         selection = _build_selection(organizer, filters, allow_empty=organizer is not None)
@@ -243,7 +243,7 @@ def _request_action(
 
 async def _organizers(ports: NotificationPorts, selection: NoticeFilter) -> list[str]:
     """Return the organizers that own the selected notices."""
-    from veltrix.web.problems import Problem
+    from veltrix.foundation.web.problems import Problem
 
     if selection.target is not None:
         endpoint = await ports.notification_settings.endpoint(selection.target)
@@ -263,7 +263,7 @@ def _build_selection(
 
     An empty filter is an error unless `allow_empty` is set.
     """
-    from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
+    from veltrix.features.messaging.notices import NoticesChosen, notice_filter_from_body
     from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
     active_filters = {name: value for name, value in filters.items() if value}
@@ -284,7 +284,7 @@ def _without_seconds(time: str | None) -> str:
 def _notice_json(delivery: Delivery) -> dict[str, Any]:
     import msgspec
 
-    from veltrix.messaging.notices import notice_out
+    from veltrix.features.messaging.notices import notice_out
 
     plain: dict[str, Any] = msgspec.to_builtins(notice_out(delivery))
     return {"organizer": delivery.notice.organizer, **plain}

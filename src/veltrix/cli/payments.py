@@ -136,8 +136,8 @@ def _check_stores(
     import msgspec
 
     from veltrix.app.process import run_on_fast_loop
+    from veltrix.foundation.web.problems import Problem
     from veltrix.ops.payment_check import check_payments
-    from veltrix.web.problems import Problem
 
     try:
         return run_on_fast_loop(
@@ -155,7 +155,7 @@ def _midnight(day: str | None) -> str:
 
 def _format_difference(difference: dict[str, Any]) -> str:
     """Format a difference between our records and the provider's, with its remedy."""
-    from veltrix.formatting.formats import amount
+    from veltrix.formats.formatting.formats import amount
 
     if not difference["payment"]:
         return f"{difference['said']}\n  {difference['remedy']}"

@@ -94,7 +94,7 @@ def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> It
 
 def _format_totals(amounts: Iterable[dict[str, Any]]) -> str:
     """Format the total in each currency. Return an empty string if there are no amounts."""
-    from veltrix.formatting.formats import amount
+    from veltrix.formats.formatting.formats import amount
 
     sums: dict[str, int] = {}
     for item in amounts:

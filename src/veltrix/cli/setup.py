@@ -15,8 +15,8 @@ from veltrix.cli.common.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from veltrix.config import Config
-    from veltrix.console.common.sessions import SignIns
-    from veltrix.ops.server_setup.steps import Step
+    from veltrix.ops.setup.server.steps import Step
+    from veltrix.pages.console.common.sessions import SignIns
 
 _HOST_NAME: Final = re.compile(r"([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z][a-z0-9-]+")
 
@@ -43,8 +43,8 @@ def setup(
     from veltrix.cli.common.file_ownership import transfer_ownership
     from veltrix.cli.vault import save_key
     from veltrix.config.model import SYSTEM_FILE
-    from veltrix.ops.server_setup.plan import plan, require_supported_machine
-    from veltrix.ops.server_setup.settings import plan_settings
+    from veltrix.ops.setup.server.plan import plan, require_supported_machine
+    from veltrix.ops.setup.server.settings import plan_settings
 
     named_settings = {"smtp.host": smtp_host, "smtp.username": smtp_user, "replica.url": replica}
     options = {key: value for key, value in named_settings.items() if value} | dict(
@@ -70,7 +70,7 @@ def setup(
 
 def _apply_and_check(steps: list[Step], config: Config) -> bool:
     from veltrix.app.data_directory import DataDirectory
-    from veltrix.ops.server_setup.update import needs_update, rollback_instructions
+    from veltrix.ops.setup.server.update import needs_update, rollback_instructions
 
     data = DataDirectory.of(config)
     is_update = needs_update(data)
@@ -95,7 +95,7 @@ def _apply_and_check(steps: list[Step], config: Config) -> bool:
 
 def _passes(*command: str) -> bool:
     from veltrix.config.model import SYSTEM_FILE
-    from veltrix.ops.server_setup.plan import PROGRAM
+    from veltrix.ops.setup.server.plan import PROGRAM
 
     return subprocess.call([PROGRAM, *command, "--config", SYSTEM_FILE]) == 0  # noqa: S603 - our own arguments
 
@@ -117,7 +117,7 @@ def _wait_for_public_address(config: Config) -> str:
 
 
 def _check_arguments(domain: str, email: str, *, is_first_run: bool) -> None:
-    from veltrix.formatting.email_addresses import mailable_email
+    from veltrix.formats.formatting.email_addresses import mailable_email
 
     if (domain or is_first_run) and not _HOST_NAME.fullmatch(domain):
         raise typer.BadParameter("write a host name in ASCII, like tickets.example.org", param_hint="DOMAIN")

@@ -25,7 +25,7 @@ from veltrix.ports.paging import read_pages, rows_of
 
 if TYPE_CHECKING:
     from veltrix.config import Config
-    from veltrix.messaging.bounces import Taken
+    from veltrix.features.messaging.bounces import Taken
     from veltrix.ports.registration import NotificationPorts
 
 Organizer = Annotated[str, typer.Option(metavar="NAME", help="Organizer.")]
@@ -52,7 +52,7 @@ def add(
     refuse_alias(config, organizer)
 
     async def suppress(ports: NotificationPorts) -> tuple[dict[str, Any], bool]:
-        from veltrix.messaging.suppressions import SuppressBody, suppression_out
+        from veltrix.features.messaging.suppressions import SuppressBody, suppression_out
         from veltrix.ops.returned_mail import create_suppression_service
 
         body = request_body(SuppressBody, {"email": email, "category": category, "detail": detail})
@@ -80,7 +80,7 @@ def list_(
     refuse_alias(config, organizer)
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
-        from veltrix.messaging.suppressions import suppression_out
+        from veltrix.features.messaging.suppressions import suppression_out
         from veltrix.ops.returned_mail import create_suppression_service
 
         service = create_suppression_service(config, ports)
@@ -164,12 +164,12 @@ def _process_report(config: Config, raw: bytes) -> Taken:
     import asyncio
 
     from veltrix.cli.common.failures import Failure
-    from veltrix.messaging.bounce_parser import UnusableReport
-    from veltrix.messaging.bounces import REPORT_FAULT_CODES
+    from veltrix.features.messaging.bounce_parser import UnusableReport
+    from veltrix.features.messaging.bounces import REPORT_FAULT_CODES
+    from veltrix.foundation.web.problem_codes import fault_text
+    from veltrix.foundation.web.problems import Problem
     from veltrix.ops.returned_mail import opened_bounce_handler
     from veltrix.ports.errors import PortError
-    from veltrix.web.problem_codes import fault_text
-    from veltrix.web.problems import Problem
 
     async def main() -> Taken:
         async with opened_bounce_handler(config) as bounce_handler:

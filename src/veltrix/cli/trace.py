@@ -85,7 +85,7 @@ async def _timeline_from_receipt(
 ) -> RegistrationTimeline:
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.trace_path import command_timeline
-    from veltrix.web.links import OFFSET_UNKNOWN
+    from veltrix.foundation.web.links import OFFSET_UNKNOWN
 
     if not 0 <= partition < sources.log.identity.partitions:
         raise Failure(

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Envelope
 from veltrix.domain.identifiers import REGISTRATION, partition_of
 from veltrix.domain.outcomes import Decision
-from veltrix.encoding.wire import WireError, decode_command
+from veltrix.formats.encoding.wire import WireError, decode_command
 from veltrix.observability.tracing import trace_id_of
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import PartitionHead

@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
 from veltrix.config import units
-from veltrix.formatting.email_addresses import InvalidAddress, ascii_domain, mailable_email
+from veltrix.formats.formatting.email_addresses import InvalidAddress, ascii_domain, mailable_email
 
 TYPE_NAMES = {bool: "a boolean", int: "a whole number", float: "a number", str: "text", list: "a list"}
 

@@ -16,7 +16,7 @@ from typing import Any, Final, Protocol
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import first_offset
-from veltrix.encoding.wire import WireError, encode_stored_spec
+from veltrix.formats.encoding.wire import WireError, encode_stored_spec
 from veltrix.ops.checkpoint import bind_partition, rebuild_checkpoint
 from veltrix.ops.draw_audit import DrawAudit
 from veltrix.ops.journal_audit import JournalReport

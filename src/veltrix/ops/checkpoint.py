@@ -25,7 +25,7 @@ from veltrix.ops.replay import state_at
 from veltrix.ports.errors import Rejected
 from veltrix.ports.ledger import Ledger, LedgerRows, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
-from veltrix.processing.batch import STARTS_BATCH, collect_changes, forget_touched, merge
+from veltrix.services.processing.batch import STARTS_BATCH, collect_changes, forget_touched, merge
 
 AUDIT_TERM: Final = Term(epoch=0, revision=1)
 """The fencing token with which the audit writes to its own ledger."""

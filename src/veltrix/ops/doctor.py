@@ -39,7 +39,7 @@ from veltrix.config import Config, LoadedConfig
 from veltrix.config.trial import is_trial
 from veltrix.domain import limits
 from veltrix.domain.organizer_names import CANARY_ORGANIZER
-from veltrix.manual import MANUAL
+from veltrix.formats.manual import MANUAL
 from veltrix.observability.checker import RESOURCE as CHECKER
 from veltrix.observability.diagnosis import (
     Diagnosis,
@@ -426,9 +426,9 @@ def _sender_address(config: Config) -> str:
 @asynccontextmanager
 async def _canary_api_key(config: Config) -> AsyncIterator[str]:
     """Yield the API key from the environment, or else a temporary key."""
+    from veltrix.foundation.web.authentication import new_api_key
     from veltrix.ops.stores import api_keys
     from veltrix.ports.access import Scope
-    from veltrix.web.authentication import new_api_key
 
     configured_key = os.environ.get(_KEY_VARIABLE)
     if configured_key:

@@ -20,15 +20,15 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Entry
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
-from veltrix.jobs.runner import KIND as JOB
-from veltrix.journal.balance import Sums, sums_of_account, sums_of_rows
-from veltrix.journal.conversion import FactConverter, concerns_journal
-from veltrix.journal.journal import scan_rows
-from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.journal.balance import Sums, sums_of_account, sums_of_rows
+from veltrix.features.journal.conversion import FactConverter, concerns_journal
+from veltrix.features.journal.journal import scan_rows
+from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.foundation.jobs.runner import KIND as JOB
+from veltrix.foundation.records.fact_reader import is_in_ledger
 from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter
 from veltrix.ports.queries import Queries
-from veltrix.records.fact_reader import is_in_ledger
 
 _SUMS: Final = "sums of "
 """Precedes a registration's id in the key of a state, apart from the converter's states."""

@@ -12,11 +12,11 @@ from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.jobs.stalls import Stall, Stalls
+from veltrix.features.payments.online.unresolved_refunds import unresolved_refunds
+from veltrix.features.payments.online.webhook_monitor import organizers_with_refused_webhooks
+from veltrix.foundation.jobs.stalls import Stall, Stalls
 from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
 from veltrix.ops.stores import documents, links_signer
-from veltrix.payments.online.unresolved_refunds import unresolved_refunds
-from veltrix.payments.online.webhook_monitor import organizers_with_refused_webhooks
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock

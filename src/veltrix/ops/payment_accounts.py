@@ -8,14 +8,14 @@ from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.service_settings import payment_providers_of
 from veltrix.config import Config
 from veltrix.domain import limits
+from veltrix.features.payments.online.accounts import KIND, SecretCheck, StoredProviderAccount
+from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
 from veltrix.ops.stores import documents, links_signer
-from veltrix.payments.online.accounts import KIND, SecretCheck, StoredProviderAccount
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
 from veltrix.ports.payment_setup import Permission, is_permitted
-from veltrix.records.store import Record, RecordStore
 
 _SETTINGS_PAGE: Final = "Organization → Payment"
 """The console page on which organizers enter their provider's credentials."""

@@ -16,18 +16,18 @@ from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.service_settings import payment_providers_of
 from veltrix.config import Config
 from veltrix.domain import limits
+from veltrix.features.payments.online.accounts import AccountStore
+from veltrix.features.payments.online.reconciliation import DifferenceOut, Reconciliation
+from veltrix.features.payments.online.records import payment_records
+from veltrix.features.payments.online.unaccounted import UnaccountedStore
+from veltrix.foundation.web.problems import Problem
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.steps import open_items
 from veltrix.ops.stores import documents, links_signer
-from veltrix.payments.online.accounts import AccountStore
-from veltrix.payments.online.reconciliation import DifferenceOut, Reconciliation
-from veltrix.payments.online.records import payment_records
-from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
-from veltrix.web.problems import Problem
 
 _CHECK_NAME: Final = "unaccounted money"
 

@@ -23,8 +23,8 @@ from veltrix.ops.replay import state_at
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
-from veltrix.processing.batch import decide_batch, quarantine_reasons, read_entries
-from veltrix.processing.loading import load_state
+from veltrix.services.processing.batch import decide_batch, quarantine_reasons, read_entries
+from veltrix.services.processing.loading import load_state
 
 BY_OPERATOR: Final = "skipped by an operator"
 

@@ -17,12 +17,12 @@ from veltrix.domain.events.event import Event, VatHistory
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.wire import WireError, encode_fact
+from veltrix.formats.encoding.wire import WireError, encode_fact
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import Changes, Ledger, PartitionHead
 from veltrix.ports.log import Log, LogIdentity
-from veltrix.processing.batch import decide_batch, forget_touched, read_entries
-from veltrix.processing.loading import load_state
+from veltrix.services.processing.batch import decide_batch, forget_touched, read_entries
+from veltrix.services.processing.loading import load_state
 
 ReadFacts = Callable[[int, int, int], Awaitable[list[NumberedFact]]]
 """Reads facts like `Ledger.facts`."""

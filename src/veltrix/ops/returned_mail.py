@@ -11,9 +11,9 @@ from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.notification_ports import open_notification_ports
 from veltrix.config import Config
-from veltrix.encoding.encryption import AddressHashes
-from veltrix.messaging.bounces import BounceHandler
-from veltrix.messaging.suppressions import SuppressionService
+from veltrix.features.messaging.bounces import BounceHandler
+from veltrix.features.messaging.suppressions import SuppressionService
+from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.ops.stores import links_signer
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts

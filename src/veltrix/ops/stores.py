@@ -86,7 +86,7 @@ async def _audit_vault(config: Config) -> VaultReport:
 async def audit_journal(config: Config, queries: Queries, partitions: int, progress: Step) -> JournalReport:
     """Audit the journal. Skipped without the master key, which decrypts the records of legacy rebookings."""
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.journal.rebookings_legacy import LegacyRebookings
+    from veltrix.features.journal.rebookings_legacy import LegacyRebookings
     from veltrix.ops.journal_audit import JournalAudit, JournalReport
     from veltrix.ops.temporary_stores import temporary_stores
 

@@ -19,17 +19,17 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.payloads import payloads_of
 from veltrix.domain.orders.registration import EncryptedPayload, Invoice, Registration
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
-from veltrix.encoding.encryption import DecryptionError, decrypt_content
-from veltrix.payments.personal_records import bank_records
+from veltrix.features.payments.personal_records import bank_records
+from veltrix.formats.encoding.encryption import DecryptionError, decrypt_content
+from veltrix.foundation.records.notes import NoteStore
+from veltrix.foundation.records.personal import Ciphertext
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.paging import hash_key_pages, registration_pages, rows_of
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
-from veltrix.processing.erasures import all_erasures
-from veltrix.processing.key_ownership import registered_offset
-from veltrix.records.notes import NoteStore
-from veltrix.records.personal import Ciphertext
+from veltrix.services.processing.erasures import all_erasures
+from veltrix.services.processing.key_ownership import registered_offset
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from veltrix.adapters.sqlite import DataDirectoryLock, DocumentsFile, SqliteLedg
 from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory, signer_of
 from veltrix.config import Config
-from veltrix.encoding.encryption import KEY_BYTES
+from veltrix.formats.encoding.encryption import KEY_BYTES
 from veltrix.ops.vault_audit import VaultAudit, VaultReport
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import Mismatch

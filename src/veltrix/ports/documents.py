@@ -1,6 +1,6 @@
 """The store of what the console keeps for organizers: drafts, jobs, messages, files, the audit log.
 
-Content is encrypted before it comes here (`records/store.py`).
+Content is encrypted before it comes here (`foundation/records/store.py`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The store of the accounting journal, an append-only list of what orders cost and how they were paid.
 
 A row is a `Charge`, which changes what an order costs, or an `Entry`, which moves money. A converter derives
-the rows from facts, so the store can be rebuilt (`journal/journal.py`). It holds no personal data.
+the rows from facts, so the store can be rebuilt (`features/journal/journal.py`). It holds no personal data.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ import msgspec
 
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.orders.registration import Registration, Ticket
-from veltrix.formatting.venues import Attendance, attendance_of, may_join, takes_online_seat
+from veltrix.formats.formatting.venues import Attendance, attendance_of, may_join, takes_online_seat
 
 
 class Card(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -14,7 +14,7 @@ from tests.support.api.walking import Walk, api_operations, run_scenario
 from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.site.camp import CAMP, child, family
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.web.operations import Idempotency
+from veltrix.foundation.web.operations import Idempotency
 
 pytestmark = pytest.mark.extended
 

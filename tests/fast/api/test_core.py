@@ -15,7 +15,7 @@ from tests.support.platform import EVENT, order_body, running_platform
 from tests.support.series.bookings import booking_body
 from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
-from veltrix.server.api_core import CORE, REPLACEMENTS
+from veltrix.services.registration.api_core import CORE, REPLACEMENTS
 
 pytestmark = pytest.mark.extended
 

@@ -29,7 +29,7 @@ from tests.support.api.server import Server, serving
 from tests.support.api.walking import Walk, run_scenario
 from tests.support.platform import Platform
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.formatting.sanitizing import has_visible_text
+from veltrix.formats.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
 pytestmark = pytest.mark.extended

@@ -17,10 +17,10 @@ from tests.support.api.walking import EXAMPLE, Walk
 from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.platform import new_idempotency_key
 from veltrix.adapters.memory import MemoryMembers
+from veltrix.foundation.records.idempotency import KIND
+from veltrix.foundation.web.operations import Idempotency
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.registration import ConsolePorts
-from veltrix.records.idempotency import KIND
-from veltrix.web.operations import Idempotency
 
 pytestmark = pytest.mark.extended
 

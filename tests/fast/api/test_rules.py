@@ -18,9 +18,9 @@ from tests.support.platform import Platform, new_idempotency_key, running_platfo
 from tests.support.series.bookings import booking_body
 from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.adapters.memory import MemoryMembers
+from veltrix.foundation.web.operations import Idempotency
 from veltrix.ports.registration import ConsolePorts
-from veltrix.server.openapi_tags import tags_of
-from veltrix.web.operations import Idempotency
+from veltrix.services.registration.openapi_tags import tags_of
 
 WITHOUT_ETAG = {"saveRefundAccount"}
 """Payers can save a refund account but not read it, so If-Match refers to the registration."""

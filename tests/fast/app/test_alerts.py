@@ -27,11 +27,11 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.budget import MailBudget
 from veltrix.domain.mail.spec import Priority
+from veltrix.foundation.records.store import RecordStore
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import EMAIL, Backlog, account_target
-from veltrix.records.store import RecordStore
 
 pytestmark = pytest.mark.extended
 

@@ -8,9 +8,9 @@ import pytest
 import veltrix
 from tests.support.cluster.guide import PUBLIC_NAME, write_inputs
 from tests.support.cluster.machines import NAMES
-from veltrix.ops.cluster_deployment.deployment import Deployment, PlaybookFailed, locked
-from veltrix.ops.cluster_files import credentials
-from veltrix.ops.cluster_files.passwords import Passwords
+from veltrix.ops.setup.cluster_deployment.deployment import Deployment, PlaybookFailed, locked
+from veltrix.ops.setup.cluster_files import credentials
+from veltrix.ops.setup.cluster_files.passwords import Passwords
 
 pytestmark = pytest.mark.extended
 

@@ -7,8 +7,8 @@ import pytest
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import load_config
+from veltrix.foundation.records.brandings import BrandingStore, StoredBranding
 from veltrix.ops.stores import documents, links_signer
-from veltrix.records.brandings import BrandingStore, StoredBranding
 
 
 async def save_alias(config, alias):

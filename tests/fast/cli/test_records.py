@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.domain.partition import Partition, event_spec
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import Record
 

@@ -27,12 +27,12 @@ from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenE
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id, notice_id
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import AddressHashes, Person, encrypt_person
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.encryption import AddressHashes, Person, encrypt_person
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.notification.notices import Notice, PlannedNotices
-from veltrix.processing.batch import Entry, decide_batch
+from veltrix.services.processing.batch import Entry, decide_batch
 
 TERM = Term(epoch=1, revision=1)
 

@@ -24,7 +24,7 @@ from veltrix.lab.cluster_demo.view import View
 from veltrix.lab.cluster_demo.watching import watch_prometheus
 from veltrix.lab.invariants.answers import Finding
 from veltrix.lab.rehearsal.journeys import fit_rate
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 PLAN = make_plan(Profile.HA, hosts=0)
 

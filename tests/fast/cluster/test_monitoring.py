@@ -11,7 +11,7 @@ from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.monitoring import Monitoring, grafana_command
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 
 def test_grafana_command_binds_to_loopback_for_both_executable_names(tmp_path: Path):

@@ -13,10 +13,10 @@ from tests.support.paths import ROOT
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_ports
 from veltrix.lab.cluster.tools import EngineMissing, Tools
-from veltrix.ops.cluster_files import kafka
-from veltrix.ops.cluster_files.generator import Generator
-from veltrix.ops.cluster_files.monitoring import deploy_directory
-from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
+from veltrix.ops.setup.cluster_files import kafka
+from veltrix.ops.setup.cluster_files.generator import Generator
+from veltrix.ops.setup.cluster_files.monitoring import deploy_directory
+from veltrix.ops.setup.cluster_files.topology import ENGINES, SERVICES, Kind
 
 NO_ENGINES = Tools(Path("/nowhere"), search_system=False)
 

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from veltrix.lab.cluster import probes
-from veltrix.ops.cluster_files.topology import Kind, Node
+from veltrix.ops.setup.cluster_files.topology import Kind, Node
 
 
 def test_etcd_is_ready_only_when_the_cluster_has_a_version(monkeypatch):

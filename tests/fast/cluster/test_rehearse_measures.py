@@ -34,7 +34,7 @@ from veltrix.lab.rehearsal.measures import (
     read_sample,
 )
 from veltrix.lab.rehearsal.report import BEGIN_MARKER, CHECKS, END_MARKER, Result
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 PASSING_RESULT = Result(
     fault="processing-kill",

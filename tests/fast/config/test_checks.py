@@ -159,7 +159,7 @@ def test_the_example_in_the_reference_works(tmp_path):
 )
 def test_valid_sender_is_also_accepted_by_notification_service(sender):
     from veltrix.domain.credentials import Signer
-    from veltrix.notification.config import NotificationConfig
+    from veltrix.services.notification.config import NotificationConfig
 
     config = load(environ=HOME | {"VELTRIX_NOTIFICATION_SENDER": sender}).config
     settings = NotificationConfig("http://x", config.notification.sender, Signer(b"x" * 32), partitions=1)

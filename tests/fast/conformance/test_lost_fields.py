@@ -13,7 +13,7 @@ from tests.support.platform import running_platform
 from tests.support.season import play as season
 from tests.support.season.mutants import CONCERT
 from tests.support.storage import reloading_decider
-from veltrix.encoding import wire
+from veltrix.formats.encoding import wire
 
 pytestmark = pytest.mark.extended
 

@@ -15,10 +15,10 @@ import pytest
 from tests.payment_doubles import mollie, stripe
 from tests.support.conformance.payment_examples import REFUND_REQUEST, open_and_pay
 from tests.support.conformance.provider_harnesses import DoubleHarness
+from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import PayoutState
 from veltrix.ports.payment_provider import MovementKind, ProviderAccount
-from veltrix.texts import CONSOLE_LANGUAGES, texts
 
 FAR_FUTURE_MS = 4_000_000_000_000
 

@@ -17,8 +17,8 @@ import yaml
 from tests.support.docs import pages
 from tests.support.docs.asyncapi import document, types
 from tests.support.wire.examples import FACTS
-from veltrix.encoding.change_webhooks import CHANGE_KINDS
-from veltrix.encoding.public_facts import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
+from veltrix.formats.encoding.change_webhooks import CHANGE_KINDS
+from veltrix.formats.encoding.public_facts import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
 
 ASYNCAPI_FILE = pages.DOCS / "api/asyncapi.yaml"
 BASE_URL = "https://tickets.example"

@@ -8,7 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.support.docs import pages
-from veltrix.ops.cluster_files import etcd, kafka, postgres
+from veltrix.ops.setup.cluster_files import etcd, kafka, postgres
 
 CLUSTER = pages.DOCS / "operators/cluster.md"
 

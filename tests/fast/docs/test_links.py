@@ -30,7 +30,9 @@ _MODULE = re.compile(
 def is_message_key(name: str) -> bool:
     """Return whether a message catalogue has this key. An upper-case word is a wildcard."""
     entry = re.compile(f'msgctxt "{re.sub("[A-Z]+", ".+", name)}"')
-    return any(entry.search(path.read_text("utf-8")) for path in ROOT.glob("src/veltrix/texts/*/source.pot"))
+    return any(
+        entry.search(path.read_text("utf-8")) for path in ROOT.glob("src/veltrix/formats/texts/*/source.pot")
+    )
 
 
 def relative_names(paths: list[Path]) -> list[str]:

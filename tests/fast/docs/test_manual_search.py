@@ -2,8 +2,8 @@
 
 import pytest
 
-from veltrix.manual.search import search, words_of
-from veltrix.manual.synonyms import SYNONYMS
+from veltrix.formats.manual.search import search, words_of
+from veltrix.formats.manual.synonyms import SYNONYMS
 
 pytestmark = pytest.mark.extended
 

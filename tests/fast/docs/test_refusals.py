@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.docs import pages
 from veltrix.domain.outcomes import Refusal
-from veltrix.web.problem_codes import REFUSALS, REJECTIONS
+from veltrix.foundation.web.problem_codes import REFUSALS, REJECTIONS
 
 STATUSES_BY_HEADING = {
     "Refusals": {refusal.value: REFUSALS[refusal] for refusal in Refusal},

@@ -9,8 +9,8 @@ import re
 
 from tests.support.docs import pages
 from veltrix.domain.mail.kinds import TEMPLATED
-from veltrix.notification.mail.custom_text_language import FILTERS
-from veltrix.notification.mail.custom_texts import VARIABLES
+from veltrix.services.notification.mail.custom_text_language import FILTERS
+from veltrix.services.notification.mail.custom_texts import VARIABLES
 
 PAGE = pages.DOCS / "api/templates.md"
 

@@ -11,7 +11,7 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.encoding.change_webhooks import ChangeKind
+from veltrix.formats.encoding.change_webhooks import ChangeKind
 from veltrix.ports.notification.notices import NoticeStatus
 
 

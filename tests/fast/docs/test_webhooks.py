@@ -17,7 +17,7 @@ from tests.support.docs.webhooks import example_source
 from tests.support.notification.harness import SeededRandomBytes
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
-from veltrix.messaging.webhook_endpoints import new_secret, verification_key
+from veltrix.features.messaging.webhook_endpoints import new_secret, verification_key
 from veltrix.ports.notification.settings import Scheme
 
 BODY = b'{"type":"x"}'

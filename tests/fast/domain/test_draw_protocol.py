@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.draw_vectors import ENTRIES, ENTRY_LINES, EXPECTED_VALUES, PROOF, ROUNDS, join_lines
 from veltrix.domain.draws import protocol
-from veltrix.schemas.registration_requests import parse_instant
+from veltrix.foundation.schemas.registration_requests import parse_instant
 
 
 def test_commitments_entry_ids_and_list_hashes_match_the_test_vectors():

@@ -735,7 +735,7 @@ UNRELATED_PAIRS = {
     (R.REFUND_IN_PROGRESS, R.NOT_ON_LIST),
     (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
 }
-# Reasons for log records that cannot be decoded. tests/fast/encoding checks their order.
+# Reasons for log records that cannot be decoded. tests/fast/formats/encoding checks their order.
 UNREADABLE_RECORD_PAIRS = {(R.OVERSIZED, R.UNKNOWN_VERSION), (R.UNKNOWN_VERSION, R.MALFORMED)}
 
 

@@ -42,7 +42,7 @@ from veltrix.app.problems.certificates import Expiry
 from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
-from veltrix.jobs.stalls import Stall, WorkKind
+from veltrix.foundation.jobs.stalls import Stall, WorkKind
 from veltrix.observability import catalogue
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics

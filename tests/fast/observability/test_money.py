@@ -30,7 +30,8 @@ from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
-from veltrix.jobs.runner import JobKind, NoProgress
+from veltrix.foundation.jobs.runner import JobKind, NoProgress
+from veltrix.foundation.web.problems import Problem
 from veltrix.observability import catalogue
 from veltrix.observability.logging import captured
 from veltrix.observability.merged import MergedPage, values_of
@@ -40,7 +41,6 @@ from veltrix.ops.open_work import examine_documents
 from veltrix.ports.access import ApiKey
 from veltrix.ports.documents import Document
 from veltrix.ports.errors import Unavailable
-from veltrix.web.problems import Problem
 
 pytestmark = pytest.mark.extended
 

@@ -17,7 +17,7 @@ from veltrix.domain.state import PartitionState
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
-from veltrix.processing.batch import decide_batch, read_entries
+from veltrix.services.processing.batch import decide_batch, read_entries
 
 pytestmark = pytest.mark.extended
 

@@ -11,7 +11,7 @@ from tests.support.invoices.lost_vat import LOSING_RULES, damaged_event, restart
 from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryCoordinator, MemoryLedger
 from veltrix.domain.events.event import VatHistory
-from veltrix.encoding.wire import encode_fact
+from veltrix.formats.encoding.wire import encode_fact
 from veltrix.ops.audit import audit
 from veltrix.ops.restoring.repair import Stores, repair
 

@@ -16,7 +16,7 @@ from tests.support.matrix.model import Model
 from tests.support.matrix.origins import PLAIN, SAMPLES
 from tests.support.paths import ROOT
 from veltrix.domain.commands import KINDS
-from veltrix.schemas.events import CategoryIn, EventIn
+from veltrix.foundation.schemas.events import CategoryIn, EventIn
 
 CELLS = [cell for way in Way for cell in cells_of(way, full=False)]
 

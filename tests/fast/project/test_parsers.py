@@ -1,4 +1,4 @@
-"""Checks that only `veltrix.formatting` parses the numbers, phone numbers, dates and names that users enter.
+"""Checks that only `formatting` parses the numbers, phone numbers, dates and names that users enter.
 
 The test searches the other packages' source code for signs of a home-made parser. Most signs are regular
 expressions, so the patterns below match the source text of other regular expressions.
@@ -29,20 +29,26 @@ PARSER_PATTERNS = {
 """Patterns that reveal a parser in source code, keyed by the `formatting` module to use instead."""
 # The exact number of matches that a file may have, and what the matching code reads or does.
 EXEMPT = {
-    "console/people/answers_view.py": (1, "decides which amounts are plain enough to pass to the parser"),
-    "console/setup/new_event.py": (1, "a hidden field"),
-    "invoices/number_prefixes.py": (1, "the date in a slug"),
-    "messaging/mail_forecast.py": (1, "a query parameter of the API"),
-    "payments/bank/statements/columns.py": (1, "recognizes a column of dates without reading them"),
-    "payments/bank/statements/mt940.py": (1, "the amount format of MT940"),
-    "payments/bank/statements/own_accounts.py": (1, "a bank code and an account number"),
-    "schemas/recurrence_input.py": (1, "ISO 8601 in the API"),
-    "schemas/registration_requests.py": (1, "RFC 3339 in the API"),
-    "site/tickets/wallet_updates.py": (1, "the serial number of a pass"),
-    "spreadsheets/answer_cells.py": (1, "a phone number that a spreadsheet wrote in scientific notation"),
-    "spreadsheets/places.py": (1, "separates an exported day from its time"),
-    "spreadsheets/seat_lists.py": (1, "removes the decimals that a spreadsheet added to a label"),
-    "spreadsheets/attendance.py": (1, "recognizes a date in a status without reading it"),
+    "pages/console/people/answers_view.py": (
+        1,
+        "decides which amounts are plain enough to pass to the parser",
+    ),
+    "pages/console/setup/new_event.py": (1, "a hidden field"),
+    "features/invoices/number_prefixes.py": (1, "the date in a slug"),
+    "features/messaging/mail_forecast.py": (1, "a query parameter of the API"),
+    "features/payments/bank/statements/columns.py": (1, "recognizes a column of dates without reading them"),
+    "features/payments/bank/statements/mt940.py": (1, "the amount format of MT940"),
+    "features/payments/bank/statements/own_accounts.py": (1, "a bank code and an account number"),
+    "foundation/schemas/recurrence_input.py": (1, "ISO 8601 in the API"),
+    "foundation/schemas/registration_requests.py": (1, "RFC 3339 in the API"),
+    "pages/site/tickets/wallet_updates.py": (1, "the serial number of a pass"),
+    "foundation/spreadsheets/answer_cells.py": (
+        1,
+        "a phone number that a spreadsheet wrote in scientific notation",
+    ),
+    "foundation/spreadsheets/places.py": (1, "separates an exported day from its time"),
+    "foundation/spreadsheets/seat_lists.py": (1, "removes the decimals that a spreadsheet added to a label"),
+    "foundation/spreadsheets/attendance.py": (1, "recognizes a date in a status without reading it"),
 }
 
 
@@ -85,5 +91,5 @@ def test_user_input_is_parsed_only_in_the_formatting_package():
     unexpected = {
         name: modules for name, modules in parsers.items() if len(modules) != allowed_counts.get(name, 0)
     }
-    assert not unexpected, "use these modules of veltrix.formatting"
+    assert not unexpected, "use these modules of veltrix.formats.formatting"
     assert EXEMPT.keys() <= parsers.keys(), "remove the exemptions that are no longer needed"

@@ -38,7 +38,13 @@ def source_path(path: str) -> PurePosixPath:
     ],
 )
 @pytest.mark.parametrize(
-    "path", ["domain/events/event.py", "encoding/wire.py", "processing/processor.py", "new_feature/api.py"]
+    "path",
+    [
+        "domain/events/event.py",
+        "formats/encoding/wire.py",
+        "services/processing/processor.py",
+        "new_feature/api.py",
+    ],
 )
 def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reported(path, source):
     assert len(list(rules.outside_world_findings(source, source_path(path)))) == 1
@@ -49,11 +55,11 @@ def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reporte
     [
         ("adapters/system.py", "import time, secrets\nfrom datetime import datetime\ndatetime.now()"),
         ("cli.py", "import os\nos.environ"),
-        ("processing/ticker.py", "async def tick(clock):\n    return clock.now()"),
+        ("services/processing/ticker.py", "async def tick(clock):\n    return clock.now()"),
         ("registration/api.py", "from datetime import UTC, datetime\ndatetime.fromtimestamp(0, UTC)"),
         ("registration/api.py", "import os.path\nos.path.join('a', 'b')"),
         ("domain/events/event.py", "from datetime import time\ntime(12, 0)"),
-        ("processing/processor.py", "import asyncio\nasync def f():\n    await asyncio.sleep(0)"),
+        ("services/processing/processor.py", "import asyncio\nasync def f():\n    await asyncio.sleep(0)"),
     ],
 )
 def test_allowed_uses_pass(path, source):
@@ -65,7 +71,7 @@ def test_allowed_uses_pass(path, source):
 def test_hash_and_id_are_reported_only_in_the_domain(source):
     """Their results differ between processes, but a replay must be deterministic."""
     assert len(list(rules.outside_world_findings(source, source_path("domain/events/event.py")))) == 1
-    assert list(rules.outside_world_findings(source, source_path("processing/processor.py"))) == []
+    assert list(rules.outside_world_findings(source, source_path("services/processing/processor.py"))) == []
 
 
 @pytest.mark.parametrize(("source", "findings"), [("", 1), ("x = 1", 1), ("'Purpose.'\ndef f(): ...", 0)])

@@ -7,9 +7,9 @@ lists the ways to get a ticket.
 
 from tests.support.matrix.axes import DRAWS, Way
 from tests.support.simulator.operations import SIMULATED_OPERATIONS, SKIPPED_OPERATIONS, api_router, names_in
+from veltrix.foundation.web.operations import Idempotency
 from veltrix.lab.simulator.errands import load_script
 from veltrix.lab.simulator.explore import FEATURES
-from veltrix.web.operations import Idempotency
 
 WAYS_BY_ERRAND_OR_FEATURE = {
     "uploaded_list": (Way.IMPORT, Way.IMPORTED_EXPORT),

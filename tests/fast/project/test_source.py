@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.paths import RELEASED, ROOT
 from tests.support.project import rules
-from veltrix.web.public_path import URL_ATTRIBUTES
+from veltrix.foundation.web.public_path import URL_ATTRIBUTES
 
 SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
@@ -29,7 +29,7 @@ LONG_FUNCTIONS: dict[str, str] = {}
 # Files and folders where callables may be set after construction, and why. An entry that is not needed fails.
 LATE_BINDING = {
     "src/veltrix/lab/simulator/": "observers and faults attach themselves to simulated machines",
-    "src/veltrix/web/requests.py": "`HttpRequest.recheck_access` comes from authenticating a "
+    "src/veltrix/foundation/web/requests.py": "`HttpRequest.recheck_access` comes from authenticating a "
     "request, like its `key`",
 }
 

@@ -18,10 +18,10 @@ from tests.support.released.rules_comparison import compare, recorded_logs
 from tests.support.released.rules_replay import decide
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.wire import decode_fact
+from veltrix.formats.encoding.wire import decode_fact
 from veltrix.lab.simulator.environment import override_limits
 from veltrix.lab.simulator.explore import seeds_with
-from veltrix.processing.batch import Poisoned
+from veltrix.services.processing.batch import Poisoned
 
 pytestmark = pytest.mark.extended
 

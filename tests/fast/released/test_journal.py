@@ -27,11 +27,11 @@ from veltrix.app.data_directory import signer_of
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Charge
-from veltrix.journal.balance import BalanceCheck
-from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.journal.balance import BalanceCheck
+from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.observability.metrics import Metrics
 from veltrix.ops.stores import audit_journal
-from veltrix.registrations.order_rows.reader import OrderRows
 
 pytestmark = pytest.mark.extended
 

@@ -10,8 +10,8 @@ from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.adapters.sqlite import JournalFile, SqliteLedger, SqliteVault
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
+from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.ports.order_rows import Label
-from veltrix.registrations.order_rows.reader import OrderRows
 
 pytestmark = pytest.mark.extended
 

@@ -25,7 +25,7 @@ from tests.support.released.rules_replay import (
 from veltrix.domain.commands import KIND_OF
 from veltrix.domain.decider import NEWEST_RULES, RULES
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
-from veltrix.encoding.wire import decode_command
+from veltrix.formats.encoding.wire import decode_command
 
 NEWEST_RELEASED_RULES = 14
 RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)

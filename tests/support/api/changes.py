@@ -8,8 +8,8 @@ import asyncio
 from dataclasses import dataclass, field
 
 from tests.support.platform import POLL_S, order_body, parse_ndjson
-from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
-from veltrix.encoding.public_facts import is_public
+from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
+from veltrix.formats.encoding.public_facts import is_public
 
 AMPLE_CAPACITY = {"pools": [{"key": "main", "capacity": 5_000}]}
 

@@ -33,9 +33,9 @@ from tests.support.site.camp import CAMP, PDF, child, family
 from tests.support.site.links import link_in
 from tests.support.site.my_tickets import ticket_link_tokens
 from tests.support.slots import MUSEUM, slot_order_body
-from veltrix.encoding.encryption import Person
-from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedKind, derived_id
-from veltrix.planning.store import save_calibration
+from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedKind, derived_id
+from veltrix.formats.encoding.encryption import Person
+from veltrix.foundation.planning.store import save_calibration
 from veltrix.ports.notification.notices import Notice, PlannedNotices
 
 BO, CY = ({"contact": order_body(name)["contact"]} for name in ("Bo", "Cy"))

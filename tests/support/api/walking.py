@@ -20,10 +20,10 @@ from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.platform import Platform, fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.adapters.payment_providers.stripe import Stripe
+from veltrix.foundation.web.operations import Operation
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import ConsolePorts
-from veltrix.web.operations import Operation
 
 EXAMPLE = object()
 """A sentinel body that stands for the example in the operation's OpenAPI description."""

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 import asyncpg
 
 from veltrix.domain import limits
-from veltrix.encoding.wire import decode_fact
-from veltrix.journal.conversion import concerns_journal
+from veltrix.features.journal.conversion import concerns_journal
+from veltrix.formats.encoding.wire import decode_fact
 
 HORIZON_S = 2 * limits.INVOICE_DEBOUNCE_S
 """How far ahead scheduled work counts as pending.

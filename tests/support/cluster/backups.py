@@ -8,8 +8,8 @@ import os
 import shutil
 import subprocess
 
-from veltrix.ops.cluster_files.postgres import SUPERUSER
-from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.topology import ENGINES, SERVICES, Kind
 
 LEDGER, VAULT = "veltrix", "veltrix_vault"
 

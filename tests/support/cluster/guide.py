@@ -27,8 +27,8 @@ from tests.support.engines import free_port, listens, running
 from tests.support.paths import ROOT
 from tests.support.programs import program
 from veltrix.lab.rehearsal.provider import Provider, running_provider
-from veltrix.ops.cluster_files.credentials import Credentials, Tls
-from veltrix.ops.cluster_files.private_files import write_private
+from veltrix.ops.setup.cluster_files.credentials import Credentials, Tls
+from veltrix.ops.setup.cluster_files.private_files import write_private
 
 GUIDE = pages.DOCS / "operators/cluster.md"
 PUBLIC_NAME = "tickets.example.org"

@@ -12,7 +12,7 @@ from tests.payment_doubles import stripe
 from tests.support.cluster.console import COMMAND_S
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.rehearsal.shop import Shop
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 
 @dataclass

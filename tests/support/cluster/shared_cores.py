@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.support.cluster.machines import NAMES
 from veltrix.lab.cluster.processes import find, process_tree
-from veltrix.ops.cluster_files.generator import TEMPLATES
+from veltrix.ops.setup.cluster_files.generator import TEMPLATES
 
 UNITS = "etc/systemd/system"
 SMALL_JVM = '[Service]\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'

@@ -20,11 +20,11 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.ledger import Changes, PartitionHead, Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.processing.batch import decide_batch, forget_touched, read_entries
-from veltrix.processing.loading import load_state
+from veltrix.services.processing.batch import decide_batch, forget_touched, read_entries
+from veltrix.services.processing.loading import load_state
 
 LOG = LogIdentity("log-1", partitions=4, generation=0)
 TERM = Term(epoch=1, revision=1)

@@ -17,7 +17,7 @@ from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import RunningProcess, answers_http, directory_for, free_port, running
 from veltrix.lab.cluster.etcd import start_command
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ops.cluster_files.etcd import EtcdMember
+from veltrix.ops.setup.cluster_files.etcd import EtcdMember
 
 
 @dataclass

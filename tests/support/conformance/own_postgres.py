@@ -8,7 +8,7 @@ from tests.support.engines import PostgresServer, directory_for, free_port, list
 from veltrix.adapters.postgres.roles import ROLES
 from veltrix.lab.cluster.postgres import init_command, start_command
 from veltrix.lab.cluster.tools import EngineMissing, unprivileged_account
-from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER, PostgresNode
 
 
 @contextmanager

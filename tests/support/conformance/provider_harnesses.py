@@ -12,8 +12,8 @@ from tests.payment_doubles.double import Double, Fault
 from tests.support.platform import Platform
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
+from veltrix.features.payments.online.test_mode_provider import BuiltInTestProvider
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
-from veltrix.payments.online.test_mode_provider import BuiltInTestProvider
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, ProviderPaymentState
 
 

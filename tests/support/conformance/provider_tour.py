@@ -8,8 +8,8 @@ from dataclasses import replace
 from tests.payment_doubles import mollie
 from tests.support.conformance.payment_examples import REFUND_REQUEST, checkout_request, open_and_pay
 from tests.support.payments.account_checks import NOTICE_URL, make_check
-from veltrix.payments.online.accounts import StoredProviderAccount
-from veltrix.payments.online.check.steps import CheckRun
+from veltrix.features.payments.online.accounts import StoredProviderAccount
+from veltrix.features.payments.online.check.steps import CheckRun
 
 
 async def record_exchanges(harness):

@@ -8,7 +8,7 @@ from tests.support.conformance.postgres_faults import superuser, until
 from tests.support.engines import PostgresServer, directory_for, free_port, running
 from veltrix.lab.cluster.postgres import start_command
 from veltrix.lab.cluster.tools import unprivileged_account
-from veltrix.ops.cluster_files.postgres import PostgresNode
+from veltrix.ops.setup.cluster_files.postgres import PostgresNode
 
 
 @contextmanager

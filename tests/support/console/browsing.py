@@ -18,12 +18,12 @@ import msgspec
 from tests.support.console.forms import form_of
 from tests.support.platform import FAST_SETTINGS, running_platform
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.console.common.sessions import Profile, SignIns
-from veltrix.encoding.encryption import decrypt_secret
+from veltrix.formats.encoding.encryption import decrypt_secret
+from veltrix.pages.console.common.sessions import Profile, SignIns
+from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES
 from veltrix.ports.members import Role
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.registration import ConsolePorts
-from veltrix.site.common.pages import FORM_MEDIA_TYPES
 
 _CONFIRMATION_DIALOG = re.compile(
     r'<h1 id="dialog-title"[^>]*>\s*([^<]+?)\s*</h1>.*?<p>\s*([^<]+?)\s*</p>.*name="sure"', re.DOTALL

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 from tests.support.console.browsing import running_console
 from tests.support.serving import served
-from veltrix.console.common.sessions import Profile
+from veltrix.pages.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
 HORIZONTAL_OVERFLOW_SCRIPT = """[...document.querySelectorAll("*")]

@@ -18,7 +18,7 @@ from tests.support.engines import running
 from tests.support.programs import PATH, installed
 from veltrix.lab.cluster.network import Network, free_subnet
 from veltrix.lab.cluster.plan import Profile, make_plan
-from veltrix.ops.cluster_files.private_files import write_private
+from veltrix.ops.setup.cluster_files.private_files import write_private
 
 _CONTAINERD = """
 version = 2

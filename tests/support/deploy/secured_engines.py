@@ -12,9 +12,9 @@ from veltrix.lab.cluster.kafka import start_command as kafka_command
 from veltrix.lab.cluster.postgres import init_command
 from veltrix.lab.cluster.postgres import start_command as postgres_command
 from veltrix.lab.cluster.tools import unprivileged_account
-from veltrix.ops.cluster_files import etcd, kafka
-from veltrix.ops.cluster_files.generator import format_assignments
-from veltrix.ops.cluster_files.postgres import PostgresNode
+from veltrix.ops.setup.cluster_files import etcd, kafka
+from veltrix.ops.setup.cluster_files.generator import format_assignments
+from veltrix.ops.setup.cluster_files.postgres import PostgresNode
 
 
 @contextmanager

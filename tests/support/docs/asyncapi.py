@@ -6,10 +6,10 @@ from typing import Any
 
 from tests.support.docs.meanings import meanings_of
 from tests.support.docs.reference import public_facts
-from veltrix.encoding.change_webhooks import CHANGE_KINDS, ChangeEvent, ChangeKind
-from veltrix.encoding.public_facts import MEDIA_TYPE, PING, CloudEvent, Ping
-from veltrix.encoding.wire import FACT_VERSION
-from veltrix.server.openapi_schemas import schemas_of
+from veltrix.formats.encoding.change_webhooks import CHANGE_KINDS, ChangeEvent, ChangeKind
+from veltrix.formats.encoding.public_facts import MEDIA_TYPE, PING, CloudEvent, Ping
+from veltrix.formats.encoding.wire import FACT_VERSION
+from veltrix.services.registration.openapi_schemas import schemas_of
 
 _INTRODUCTION = """\
 Veltrix posts these messages to the endpoints of organizers, signed by Standard Webhooks 1.0.

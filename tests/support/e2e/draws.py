@@ -22,7 +22,7 @@ from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.drand import sign
 from tests.support.e2e.running import key_of, person, until
 from veltrix.domain.draws.protocol import entry_id
-from veltrix.encoding.wire import rfc3339
+from veltrix.formats.encoding.wire import rfc3339
 from veltrix.lab.invariants.draws import expected_order
 
 ENTRANTS = 16

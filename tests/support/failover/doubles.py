@@ -9,7 +9,7 @@ from veltrix.adapters.postgres.replication import ServerStatus
 from veltrix.app.failover import keys
 from veltrix.app.failover.state import PATRONI_VERSION, ClusterState
 from veltrix.domain import limits
-from veltrix.ops.cluster_files.postgres import shared_settings
+from veltrix.ops.setup.cluster_files.postgres import shared_settings
 from veltrix.ports.errors import PortError, Unavailable
 
 LEASE = 7

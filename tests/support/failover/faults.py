@@ -16,9 +16,9 @@ from veltrix.app.failover.keys import PREFIX
 from veltrix.app.failover.node import LocalNode
 from veltrix.app.failover.watcher import Watcher
 from veltrix.lab.rehearsal.faults import FaultContext, _move_etcd, _move_leader_to_host
-from veltrix.ops.cluster_files import early_failover
-from veltrix.ops.cluster_files.postgres import shared_settings
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files import early_failover
+from veltrix.ops.setup.cluster_files.postgres import shared_settings
+from veltrix.ops.setup.cluster_files.topology import Kind
 from veltrix.ports.errors import PortError
 
 LEASE_S = shared_settings()["ttl"]

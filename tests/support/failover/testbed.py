@@ -19,7 +19,7 @@ from veltrix.lab.cluster.failover import arm
 from veltrix.lab.cluster.local import READY_S, LocalCluster
 from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing, Tools
-from veltrix.ops.cluster_files.topology import Kind, Node
+from veltrix.ops.setup.cluster_files.topology import Kind, Node
 from veltrix.ports.errors import PortError
 
 _POLL_S = 0.1

@@ -10,7 +10,7 @@ import asyncpg
 
 from veltrix.adapters.postgres import PostgresSettings
 from veltrix.adapters.postgres.connections import NonCancellingConnection
-from veltrix.ops.cluster_files.topology import Node
+from veltrix.ops.setup.cluster_files.topology import Node
 
 DATABASE_ERRORS = (OSError, asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError)
 _INTERVAL_S = 0.05

@@ -13,7 +13,7 @@ from urllib.parse import SplitResult, parse_qsl, urljoin, urlsplit
 
 import httpx
 
-from veltrix.web.routing import Router
+from veltrix.foundation.web.routing import Router
 
 _HIDDEN_TAGS = {"script", "style", "template"}
 _VERBATIM_TAGS = {"code", "pre", "textarea"}

@@ -24,7 +24,7 @@ from tests.support.filling.served import AdjustableClock
 from tests.support.notification.mail_server import MailServer
 from tests.support.platform import new_idempotency_key
 from veltrix.domain import limits
-from veltrix.encoding.wire import rfc3339
+from veltrix.formats.encoding.wire import rfc3339
 
 Json = dict[str, Any]
 HISTORY_MS = 4 * limits.DAY_MS

@@ -25,9 +25,9 @@ from veltrix.app.cluster import RunningProcess, run
 from veltrix.app.embedded import embedded
 from veltrix.app.engines import ServiceKind
 from veltrix.config import Config, load
+from veltrix.foundation.web.authentication import new_api_key
+from veltrix.foundation.web.routing import Router
 from veltrix.ports.access import Scope
-from veltrix.web.authentication import new_api_key
-from veltrix.web.routing import Router
 
 URL = "http://localhost:8080"
 FULL_SCOPES = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)

@@ -15,8 +15,8 @@ from tests.support.form_law.inputs import doubtful_values, other_values, text_of
 from tests.support.form_law.pages import Field, Form, Page, Values
 from tests.support.form_law.sample import Console, Sample, Settings, running_copy
 from tests.support.form_law.table import ACTIONS, BOOKKEEPING, COMPANIONS, EXCEPTIONS, UNSAVED, matching
-from veltrix.console.common.api import MemberApi
-from veltrix.web.problems import Problem
+from veltrix.foundation.web.problems import Problem
+from veltrix.pages.console.common.api import MemberApi
 
 _STATED_LIMIT = re.compile(r"(?:at most|more than|to) ([\d,]+)")
 _QUESTIONS_MAX = 4

@@ -27,8 +27,8 @@ from tests.support.form_law.table import POSTED_PAGES, matching
 from tests.support.growth.installation import running_installation
 from tests.support.serving import served_app
 from veltrix.app.embedded import registration_settings
-from veltrix.kit.page_files import template_environment
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.pages.kit.page_files import template_environment
 
 Settings = dict[str, object]
 """The values of an API response, by JSON pointer."""
@@ -199,7 +199,7 @@ def _with_few_reserved_keys(*arguments, **options):
 async def running_copy(sample: Sample) -> AsyncIterator[Console]:
     refusal = AssertionError("a form tried to reach the network")
     with (
-        patch("veltrix.kit.page_files.template_environment", _shared_templates),
+        patch("veltrix.pages.kit.page_files.template_environment", _shared_templates),
         patch("veltrix.app.embedded.registration_settings", _with_few_reserved_keys),
         patch("socket.getaddrinfo", side_effect=refusal),
         patch("socket.socket.connect", side_effect=refusal),

@@ -10,8 +10,8 @@ from tests.support.form_law.sample import Console, State
 from tests.support.growth.installation import SETTLE_S, pass_days
 from tests.support.rescheduling import store_inactive_codes
 from tests.support.restores import simulate_restore_and_pause
-from veltrix.payments.online.records import PaymentRecord, Stage
-from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedKind
+from veltrix.features.payments.online.records import PaymentRecord, Stage
+from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedKind
 
 _PAYMENT = "pay_" + "1" * 32
 _TOKEN = "t" * 43

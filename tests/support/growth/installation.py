@@ -24,7 +24,7 @@ from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.access import Scope
-from veltrix.server.service import RegistrationService
+from veltrix.services.registration.service import RegistrationService
 
 SETTLE_S = 61
 """Every sleeping worker wakes within this time."""
@@ -137,7 +137,7 @@ async def running_installation(
         built.append(Installation(externals, unlimited))
         return built[0].service
 
-    with patch("veltrix.server.service.RegistrationService", build):
+    with patch("veltrix.services.registration.service.RegistrationService", build):
         async with embedded(config, 8080) as platform:
             (installation,) = built
             services = [platform] if notifies else [platform.processing, platform.registration]

@@ -13,8 +13,8 @@ from functools import partial
 from unittest.mock import patch
 from weakref import WeakKeyDictionary
 
-from veltrix.records.fact_reader import FactReader
-from veltrix.server.asgi import App
+from veltrix.foundation.records.fact_reader import FactReader
+from veltrix.services.registration.asgi import App
 
 _STEPS_PER_CALLBACK = 11
 _EVENT_ID = re.compile("evt_[0-9a-f]+")

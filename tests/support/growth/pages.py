@@ -12,7 +12,7 @@ import httpx
 from tests.support.filling.crawl import internal_links, links_of
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.site_map import NOT_LINKED, READERS, is_api, start_paths
-from veltrix.web.routing import Router
+from veltrix.foundation.web.routing import Router
 
 
 def linked_routes(router: Router) -> set[str]:

@@ -1,7 +1,7 @@
 """Helpers for tests of invoices that are attached to mails."""
 
 from tests.support.payments.shop import eventually
-from veltrix.invoices.attachments import InvoiceAttachments
+from veltrix.features.invoices.attachments import InvoiceAttachments
 
 
 async def wait_for_attachments(files, *notice):

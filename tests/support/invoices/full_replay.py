@@ -4,15 +4,15 @@ from itertools import groupby
 
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
-from veltrix.invoices.accounting_sources import SourceLoader, Sources
-from veltrix.invoices.content import read_texts
-from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
-from veltrix.journal.closed_months import ClosedMonths, ClosingStore, next_month
-from veltrix.journal.journal import scan_rows
+from veltrix.features.invoices.accounting_sources import SourceLoader, Sources
+from veltrix.features.invoices.content import read_texts
+from veltrix.features.invoices.monthly_report import MonthlyReport, ReportDocument
+from veltrix.features.journal.closed_months import ClosedMonths, ClosingStore, next_month
+from veltrix.features.journal.journal import scan_rows
+from veltrix.foundation.records.fact_reader import yield_to_event_loop
 from veltrix.ports.journal import Cursor, JournalBatch, MonthFilter, RowFilter
 from veltrix.ports.paging import all_events, registration_pages
 from veltrix.ports.queries import Filter
-from veltrix.records.fact_reader import yield_to_event_loop
 
 
 async def _all_sources(ports, organizer: str) -> Sources:

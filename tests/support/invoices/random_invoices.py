@@ -5,7 +5,7 @@ scripts.
 from msgspec import UNSET
 
 from veltrix.domain.orders.registration import Invoice, InvoiceLine
-from veltrix.invoices.content import InvoiceBankAccount, InvoiceParty, InvoiceTexts
+from veltrix.features.invoices.content import InvoiceBankAccount, InvoiceParty, InvoiceTexts
 
 RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]
 """Combinations of VAT rates in basis points: 1,900 is 19%."""

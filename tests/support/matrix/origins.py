@@ -15,10 +15,10 @@ from tests.support.platform import new_idempotency_key
 from tests.support.rescheduling import TRANSFER, EventClient
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from tests.support.slots import programme_item
-from veltrix.console.setup.event_patches import fields_of
 from veltrix.domain.events.event import SETTINGS
-from veltrix.texts import STANDARD_LANGUAGES
-from veltrix.web.form_merging import replacing_patch
+from veltrix.formats.texts import STANDARD_LANGUAGES
+from veltrix.foundation.web.form_merging import replacing_patch
+from veltrix.pages.console.setup.event_patches import fields_of
 
 TICKET = {"key": "std", "price": {"amount_minor": 2000}}
 PLAIN = {

@@ -20,14 +20,14 @@ from tests.support.messaging.microsoft import FakeTokenEndpoint, running_token_e
 from tests.support.notification.harness import NoPoster
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.platform import POLL_S, fast_settings
+from veltrix.adapters.outbound.guard import GuardedSockets, HostResolver
 from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.spool import Spool
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.mail_routing import MailRouter
-from veltrix.notification.service import NotificationService
-from veltrix.notification.stores import NotificationStores
-from veltrix.outbound.guard import GuardedSockets, HostResolver
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.mail_routing import MailRouter
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.notification.stores import NotificationStores
 
 
 class Resolver:

@@ -11,12 +11,12 @@ from tests.support.clock import within
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import POLL_S, order_body, running_platform
 from veltrix.adapters.memory import MemoryMailbox
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.service import NotificationService
-from veltrix.notification.stores import NotificationStores
-from veltrix.records.message_barriers import MessageBarrierStore
-from veltrix.records.presentations import PresentationStore
-from veltrix.records.withheld_mails import WithheldMailStore
+from veltrix.foundation.records.message_barriers import MessageBarrierStore
+from veltrix.foundation.records.presentations import PresentationStore
+from veltrix.foundation.records.withheld_mails import WithheldMailStore
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.notification.stores import NotificationStores
 
 MESSAGE_TEXTS = {
     "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},

@@ -26,13 +26,13 @@ from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.domain import limits
-from veltrix.encoding.wire import decode_command
+from veltrix.formats.encoding.wire import decode_command
 from veltrix.lab.simulator.loop import SimulatedLoop
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.service import NotificationService
-from veltrix.notification.stores import NotificationStores
 from veltrix.ports.log import Appended, Record
-from veltrix.server.service import RegistrationService
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.notification.stores import NotificationStores
+from veltrix.services.registration.service import RegistrationService
 
 START = datetime(2031, 3, 4, 10, tzinfo=UTC)
 """Stories start on 4 March and continue on 3 April, which exposes a swapped day and month."""

@@ -98,14 +98,14 @@ MUTANTS = (
         "the books leave out the provider's fees",
         Law.BALANCE,
         31,
-        Patch("veltrix.invoices.provider_balance", '"fees": -row.fee_minor, ', ""),
+        Patch("veltrix.features.invoices.provider_balance", '"fees": -row.fee_minor, ', ""),
     ),
     MoneyMutant(
         "the books forget what was open before their month",
         Law.REPLAY,
         31,
         Patch(
-            "veltrix.invoices.accounting_sources",
+            "veltrix.features.invoices.accounting_sources",
             "MonthFilter(organizer)) if event}",
             "MonthFilter(organizer)) if False}",
         ),
@@ -115,7 +115,7 @@ MUTANTS = (
         Law.CLOSED_MONTH,
         308,
         Patch(
-            "veltrix.invoices.accounting_reader",
+            "veltrix.features.invoices.accounting_reader",
             "should_close = closing is None and",
             "should_close = False and",
         ),
@@ -125,7 +125,7 @@ MUTANTS = (
         Law.PAYERS,
         250,
         Patch(
-            "veltrix.payments.bank.refund_accounts",
+            "veltrix.features.payments.bank.refund_accounts",
             'return contact or await self._buyer(registration, order="")',
             'return await self._buyer(registration, order="")',
         ),
@@ -135,7 +135,7 @@ MUTANTS = (
         Law.READABLE,
         1,
         Patch(
-            "veltrix.invoices.reconciler",
+            "veltrix.features.invoices.reconciler",
             "        if outcome is None:\n",
             "        await self._ports.vault.destroy([command.box.key_id])\n        if outcome is None:\n",
         ),
@@ -164,7 +164,7 @@ MUTANTS = (
         "a refund that waits for balance counts as sent",
         Law.ACCOUNTS,
         1,
-        Patch("veltrix.payments.online.refunds", " and not result.awaits_balance", ""),
+        Patch("veltrix.features.payments.online.refunds", " and not result.awaits_balance", ""),
     ),
     MoneyMutant(
         "money never leaves transit in the journal",
@@ -181,7 +181,7 @@ MUTANTS = (
         Law.PRIVACY,
         244,
         Patch(
-            "veltrix.invoices.issuing",
+            "veltrix.features.invoices.issuing",
             "self.bills.load(registration, access.order)",
             "self.bills.load(registration, min(orders_of(registration), key=access.order.__eq__))",
         ),
@@ -211,7 +211,7 @@ MUTANTS = (
         Law.SALES,
         242,
         Patch(
-            "veltrix.invoices.uninvoiced_sales",
+            "veltrix.features.invoices.uninvoiced_sales",
             "if entry.from_seat:",
             "if entry.from_seat and entry.to_seat:",
         ),

@@ -31,30 +31,30 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.mail.budget import UNLIMITED
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
-from veltrix.encoding.wire import encode_command
-from veltrix.notification.budgets import MailBudgets
-from veltrix.notification.caches import NoticeEvents, RecentFacts
-from veltrix.notification.channels import Channels, all_channels
-from veltrix.notification.circuit_breaker import CircuitBreakers
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.dispatcher import Dispatcher
-from veltrix.notification.fanout import FanOuts
-from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.mail.composition import SenderIdentity
-from veltrix.notification.metrics import NoMetrics
-from veltrix.notification.notice_data import NoticeDataLoader
-from veltrix.notification.planner import NoticeMaker, Planner
-from veltrix.notification.planning_horizon import PlanningHorizon
-from veltrix.notification.shared_clock import SharedClock
-from veltrix.notification.stores import NotificationStores
-from veltrix.notification.webhook_sender import WebhookEndpoints
+from veltrix.formats.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.feed import FactBatch
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, WebhookPost
 from veltrix.ports.notification.notices import Notice, Notices, NoticeStatus
-from veltrix.processing.batch import Entry, decide_batch
+from veltrix.services.notification.budgets import MailBudgets
+from veltrix.services.notification.caches import NoticeEvents, RecentFacts
+from veltrix.services.notification.channels import Channels, all_channels
+from veltrix.services.notification.circuit_breaker import CircuitBreakers
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.dispatcher import Dispatcher
+from veltrix.services.notification.fanout import FanOuts
+from veltrix.services.notification.mail.built_in_texts import built_in_texts
+from veltrix.services.notification.mail.composition import SenderIdentity
+from veltrix.services.notification.metrics import NoMetrics
+from veltrix.services.notification.notice_data import NoticeDataLoader
+from veltrix.services.notification.planner import NoticeMaker, Planner
+from veltrix.services.notification.planning_horizon import PlanningHorizon
+from veltrix.services.notification.shared_clock import SharedClock
+from veltrix.services.notification.stores import NotificationStores
+from veltrix.services.notification.webhook_sender import WebhookEndpoints
+from veltrix.services.processing.batch import Entry, decide_batch
 
 NOW_MS = 1_800_000_000_000
 ORGANIZER = "org_1"

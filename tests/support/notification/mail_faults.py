@@ -9,7 +9,7 @@ from tests.support.notification.harness import NoPoster, NotificationComponents,
 from tests.support.notification.mail_server import MailServer, serving
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.adapters.smtp import Security, SmtpChannel
-from veltrix.notification.stores import NotificationStores
+from veltrix.services.notification.stores import NotificationStores
 
 DAY_MS = 86_400_000
 

@@ -20,12 +20,12 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
-from veltrix.encoding.encryption import Person
-from veltrix.notification.mail.custom_texts import CustomText
-from veltrix.notification.mail.renderer import Renderer
-from veltrix.notification.notice_data import NoticeData
+from veltrix.formats.encoding.encryption import Person
 from veltrix.ports.notification.notices import Notice
 from veltrix.ports.notification.previews import Draft
+from veltrix.services.notification.mail.custom_texts import CustomText
+from veltrix.services.notification.mail.renderer import Renderer
+from veltrix.services.notification.notice_data import NoticeData
 
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16

@@ -10,8 +10,8 @@ from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.adapters.memory.notification_settings import MemoryNotificationSettings
 from veltrix.adapters.smtp.answers import SmtpReply, classify_refusal
 from veltrix.domain.events.event import PoolSpec
-from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import Attempt, Mail
+from veltrix.services.notification.stores import NotificationStores
 
 
 class Provider(MemoryMailbox):

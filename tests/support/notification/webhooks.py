@@ -14,11 +14,11 @@ from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.facts import FactKind
-from veltrix.encoding.encryption import encrypt_secret
-from veltrix.notification.stores import NotificationStores
+from veltrix.formats.encoding.encryption import encrypt_secret
 from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
+from veltrix.services.notification.stores import NotificationStores
 
 KEY = b"s" * 32
 """The key that encrypts the endpoints' signing secrets."""

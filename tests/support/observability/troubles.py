@@ -25,10 +25,10 @@ from tests.support.e2e.running import EVENT, key_of, person
 from tests.support.observability.prometheus_server import Prometheus, until
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.config import Config
-from veltrix.jobs.runner import KIND, Job
+from veltrix.foundation.jobs.runner import KIND, Job
+from veltrix.foundation.records.store import RecordStore
 from veltrix.ops.stores import documents, links_signer
 from veltrix.ports.access import Scope
-from veltrix.records.store import RecordStore
 
 BUYERS = 10
 ALERTS = {

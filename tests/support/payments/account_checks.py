@@ -10,8 +10,8 @@ from datetime import datetime
 
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
-from veltrix.payments.online.accounts import StoredProviderAccount
-from veltrix.payments.online.check.steps import Check, CheckRun
+from veltrix.features.payments.online.accounts import StoredProviderAccount
+from veltrix.features.payments.online.check.steps import Check, CheckRun
 
 NOTICE_URL = "https://tickets.example.org/payment-notices/some/acme"
 

@@ -26,6 +26,7 @@ from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, Me
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.foundation.web.meters import NoMeters
 from veltrix.observability.tracing import OFF
 from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.repair import RestoreReport, Stores, no_published_facts, run_steps
@@ -33,8 +34,7 @@ from veltrix.ops.restoring.session import start_restore_session
 from veltrix.ops.restoring.steps import STEPS
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.registration import ConsolePorts
-from veltrix.server.wiring.foundation import Externals
-from veltrix.web.meters import NoMeters
+from veltrix.services.registration.wiring.foundation import Externals
 
 ALL_STORES = ("log", "ledger", "vault", "documents", "journal_store", "order_rows")
 RECORD_STORES = ("documents", "journal_store", "order_rows")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from veltrix.adapters.etcd.inspection import Inspection
-from veltrix.ops.cluster_files import postgres
+from veltrix.ops.setup.cluster_files import postgres
 
 
 def patroni_of(version="4.1.5", members=3, **settings):

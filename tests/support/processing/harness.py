@@ -29,16 +29,16 @@ from veltrix.adapters.memory import (
 )
 from veltrix.domain.commands import Envelope
 from veltrix.domain.facts import NumberedFact
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.errors import PortError
 from veltrix.ports.feed import Reply
 from veltrix.ports.ledger import Changes, Term
 from veltrix.ports.log import Record
-from veltrix.processing.processor import Processor
-from veltrix.processing.relay import Relay
-from veltrix.processing.service import ProcessingService
-from veltrix.processing.ticker import Ticker
+from veltrix.services.processing.processor import Processor
+from veltrix.services.processing.relay import Relay
+from veltrix.services.processing.service import ProcessingService
+from veltrix.services.processing.ticker import Ticker
 
 WAIT_TIMEOUT_S = 20.0
 """How long a test waits for a condition before it fails."""

@@ -7,7 +7,7 @@ when it is abandoned because its command was not accepted.
 from tests.support.platform import Platform, new_idempotency_key, until
 from veltrix.ops.vault_audit import VaultAudit
 from veltrix.ports.ledger import Ledger
-from veltrix.processing.key_ownership import abandoned_keys
+from veltrix.services.processing.key_ownership import abandoned_keys
 
 
 async def swept_keys(

@@ -13,17 +13,17 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.processing.batch import (
+from veltrix.services.processing.batch import (
     Continuation,
     Outcome,
     decide_batch,
     forget_touched,
     read_entries,
 )
-from veltrix.processing.loading import load_state
+from veltrix.services.processing.loading import load_state
 
 LOG = LogIdentity("log-1", partitions=1, generation=0)
 TERM = Term(epoch=1, revision=1)

@@ -15,9 +15,7 @@ from typing import NamedTuple
 
 # All other packages get time, identifiers and the outside world through ports, so that the simulator can
 # stand in for it.
-MAY_USE_OUTSIDE_WORLD = frozenset(
-    {"adapters", "app", "cli", "config", "lab", "observability", "ops", "outbound"}
-)
+MAY_USE_OUTSIDE_WORLD = frozenset({"adapters", "app", "cli", "config", "lab", "observability", "ops"})
 OUTSIDE_WORLD = frozenset(
     {
         "asyncio.to_thread",

@@ -10,8 +10,8 @@ import asyncio
 
 from tests.support.clock import within
 from tests.support.platform import Platform
-from veltrix.encoding.wire import decode_command
-from veltrix.schemas.personal_data import decrypt_payloads
+from veltrix.formats.encoding.wire import decode_command
+from veltrix.foundation.schemas.personal_data import decrypt_payloads
 
 PARTITION = 0
 """The log partition that holds the test platform's commands."""

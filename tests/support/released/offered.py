@@ -23,9 +23,9 @@ from veltrix.adapters.system import SystemClock
 from veltrix.cli.app import app
 from veltrix.config.model import FILE_VARIABLE, SETTINGS
 from veltrix.domain.mail.kinds import TEMPLATED
-from veltrix.notification.mail.custom_text_language import FILTERS
-from veltrix.notification.mail.custom_texts import VARIABLES
 from veltrix.observability.catalogue import CATALOGUE
+from veltrix.services.notification.mail.custom_text_language import FILTERS
+from veltrix.services.notification.mail.custom_texts import VARIABLES
 
 Schema = Mapping[str, Any]
 NEWEST_BY_DEFAULT = "processing.rules_version"

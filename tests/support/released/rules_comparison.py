@@ -13,7 +13,7 @@ from tests.support.released.rules_replay import Result, decide, differences, pat
 from tests.support.released.rules_sources import Log
 from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.state import PartitionState
-from veltrix.processing.batch import Poisoned
+from veltrix.services.processing.batch import Poisoned
 
 _PRICE = re.compile(rb'("price_minor":)\d+')
 _CHOSEN_PRICES = re.compile(rb',"prices":\[[^]]*\]')

@@ -16,10 +16,10 @@ import msgspec
 
 from tests.support.paths import RELEASED
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.wire import encode_fact
+from veltrix.formats.encoding.wire import encode_fact
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
-from veltrix.processing.batch import decide_batch, read_entries
+from veltrix.services.processing.batch import decide_batch, read_entries
 
 RECORDINGS: Final = RELEASED / "rules"
 DECISION_FIELDS: Final = (

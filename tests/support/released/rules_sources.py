@@ -36,7 +36,7 @@ from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.decider import RULES
 from veltrix.domain.events.event import Waitlist, WaitlistMode
 from veltrix.domain.identifiers import command_id
-from veltrix.encoding.wire import WireError, decode_command, encode_command
+from veltrix.formats.encoding.wire import WireError, decode_command, encode_command
 from veltrix.lab.simulator import explore
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Cluster
 from veltrix.lab.simulator.faults import FAULTS

@@ -46,8 +46,8 @@ from veltrix.adapters.sqlite import DocumentsFile
 from veltrix.app.engines import ServiceKind
 from veltrix.app.problems.announced import AnnouncedFile
 from veltrix.domain import limits
-from veltrix.planning.store import save_calibration
-from veltrix.records.message_barriers import MessageBarrierStore
+from veltrix.foundation.planning.store import save_calibration
+from veltrix.foundation.records.message_barriers import MessageBarrierStore
 
 SETTINGS = """
 [wallet]

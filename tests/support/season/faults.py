@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from tests.support.season.installation import SERVICES, Installation
 from tests.support.season.timekeeper import HOUR_S, Timekeeper
-from veltrix.jobs import runner
+from veltrix.foundation.jobs import runner
 from veltrix.lab.simulator.cluster import Host
 
 STOP_TIMEOUT_S = 30

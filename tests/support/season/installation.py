@@ -14,9 +14,11 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from tests.support.storage import reloading_decider, serializing
-from veltrix.commands.settings import Settings
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
+from veltrix.formats.wallets.pass_content import WalletPassContent
+from veltrix.foundation.commands.settings import Settings
+from veltrix.foundation.web.authentication import new_api_key
 from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import _DECODERS, NEW_RELEASE, SIMULATION_START_MS, Cluster, Host
 from veltrix.lab.simulator.engines import RemoteAdapter
@@ -29,9 +31,7 @@ from veltrix.lab.simulator.topics import SimReplies
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.registration import ConsolePorts
-from veltrix.server.service import RegistrationService
-from veltrix.wallets.pass_content import WalletPassContent
-from veltrix.web.authentication import new_api_key
+from veltrix.services.registration.service import RegistrationService
 
 SERVICES = ("registration", "processing", "notification")
 _NO_WORK_KINDS = ("stall-", "unresolved_refund", "task_review")

@@ -25,14 +25,18 @@ MUTANTS = (
         "a refund waits for the next poll",
         Work.REFUND,
         COURSE,
-        Patch("veltrix.payments.online.reactions", "in sorted(_payments_to_check(registration)):", "in ():"),
+        Patch(
+            "veltrix.features.payments.online.reactions",
+            "in sorted(_payments_to_check(registration)):",
+            "in ():",
+        ),
     ),
     SeasonMutant(
         "a failed refund is no task",
         Work.REFUND,
         CONCERT,
         Patch(
-            "veltrix.tasks.organization_tasks",
+            "veltrix.features.tasks.organization_tasks",
             'deadlines[TaskKind.FAILED_REFUNDS, event_id][f"{payment.id}/{problem}"] = 0',
             "continue",
         ),
@@ -42,7 +46,7 @@ MUTANTS = (
         Work.VISIT,
         CLASSES,
         Patch(
-            "veltrix.series.passes.visits",
+            "veltrix.features.series.passes.visits",
             "self._clock.now_ms(), _if_watched)",
             "self._clock.now_ms() + 360_000, _if_watched)",
         ),
@@ -51,14 +55,14 @@ MUTANTS = (
         "a booking's invoice is not corrected",
         Work.INVOICE,
         CLASSES,
-        Patch("veltrix.invoices.reconciler", "await self.review(registration, order)", "pass"),
+        Patch("veltrix.features.invoices.reconciler", "await self.review(registration, order)", "pass"),
     ),
     SeasonMutant(
         "an ignored offer never passes to the next person",
         Work.OFFER,
         FESTIVAL,
         Patch(
-            "veltrix.processing.ticker",
+            "veltrix.services.processing.ticker",
             "else due_items\n",
             "else [due for due in due_items if not due.hold_number]\n",
         ),
@@ -68,7 +72,7 @@ MUTANTS = (
         Work.WALLET,
         CONCERT,
         Patch(
-            "veltrix.site.tickets.wallet_updates",
+            "veltrix.pages.site.tickets.wallet_updates",
             "await self.passes.make_due(record, self._ports.clock.now_ms())",
             "pass",
         ),
@@ -77,12 +81,16 @@ MUTANTS = (
         "an erasure destroys no key",
         Work.ERASURE,
         CONCERT,
-        Patch("veltrix.processing.relay", "await self.vault.destroy(keys)", "pass"),
+        Patch("veltrix.services.processing.relay", "await self.vault.destroy(keys)", "pass"),
     ),
     SeasonMutant(
         "nobody is reminded",
         Work.MAIL,
         COURSE,
-        Patch("veltrix.processing.ticker", "reminders=rules_version >= Since.REMINDERS", "reminders=False"),
+        Patch(
+            "veltrix.services.processing.ticker",
+            "reminders=rules_version >= Since.REMINDERS",
+            "reminders=False",
+        ),
     ),
 )

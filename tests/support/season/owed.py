@@ -8,8 +8,8 @@ from collections.abc import Set
 from tests.support.season.law import DECIDING, MAILING, PAYING, WORKING, Debt, Work
 from tests.support.season.world import Order, Sale
 from veltrix.domain.commands import Register
-from veltrix.encoding.encryption import decrypt_payload
-from veltrix.encoding.wire import decode_command
+from veltrix.formats.encoding.encryption import decrypt_payload
+from veltrix.formats.encoding.wire import decode_command
 
 PASS_VISITS = 10
 

@@ -17,7 +17,7 @@ from tests.support.season.law import OWED_MAX_S, BrokenLaw
 from tests.support.season.owed import PASS_VISITS
 from tests.support.season.timekeeper import DAY_S, date_of, time_of
 from tests.support.season.world import Event, Sale, StepNotPossible
-from veltrix.events import copies
+from veltrix.features.events import copies
 
 Step = Callable[..., Awaitable[None]]
 

@@ -18,7 +18,7 @@ from veltrix.adapters.memory import MemoryLog, MemoryReplies
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
-from veltrix.server.service import RegistrationService
+from veltrix.services.registration.service import RegistrationService
 
 PARTITIONS = 4
 WRITES = frozenset({"append", "add", "change"})

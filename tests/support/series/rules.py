@@ -7,7 +7,12 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from veltrix.schemas.recurrence import WEEKDAY_CODES, expand_recurrence, parse_rule, validate_recurrence
+from veltrix.foundation.schemas.recurrence import (
+    WEEKDAY_CODES,
+    expand_recurrence,
+    parse_rule,
+    validate_recurrence,
+)
 
 ZONE = "Europe/Berlin"
 NOW = datetime.fromisoformat("2030-12-31T12:00")

@@ -13,7 +13,7 @@ from tests.support.clock import wall_clock, within
 from tests.support.platform import POLL_S, running_platform
 from tests.support.rescheduling import EventClient, settle
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.series.date_follower import DateFollower
+from veltrix.features.series.date_follower import DateFollower
 
 TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
 

@@ -14,8 +14,8 @@ from tests.support.notification.mails import parse_mail
 from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key, running_platform
 from veltrix.adapters.memory.mailbox import MemoryMailbox
-from veltrix.notification.service import NotificationService
 from veltrix.ports.notification.attachments import Attachment
+from veltrix.services.notification.service import NotificationService
 
 ADA = {"name": "Ada Lovelace", "email": "ada@example.org"}
 BO = {"name": "Bo Newman", "email": "bo@example.org"}

@@ -19,11 +19,11 @@ from tests.support.outages import simulated_platform
 from tests.support.payments.shop import ONLINE_PAYMENT
 from tests.support.platform import order_body
 from veltrix.adapters.memory import MemoryReplies
-from veltrix.commands.settings import Settings
+from veltrix.foundation.commands.settings import Settings
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.payment_provider import RateLimit
-from veltrix.server.service import RegistrationService
+from veltrix.services.registration.service import RegistrationService
 
 _RATE_LIMIT = RateLimit(total=100, endpoint=25)
 _SETTINGS = Settings(key_block=300, keys_reserved_low=300, provider_rates={"stripe": _RATE_LIMIT})

@@ -40,8 +40,8 @@ from tests.support.tasks.organization import advance_to_task_review, tasks_of_ki
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay, RecordPayment
-from veltrix.jobs.runner import Job
-from veltrix.notification.retry import requeue_result
+from veltrix.foundation.jobs.runner import Job
+from veltrix.foundation.records.restores import Pause
 from veltrix.ports.documents import Document
 from veltrix.ports.notification.accounts import AccountFault
 from veltrix.ports.notification.channel import Attempt, SendOutcome
@@ -55,7 +55,7 @@ from veltrix.ports.notification.notices import (
     Result,
     account_target,
 )
-from veltrix.records.restores import Pause
+from veltrix.services.notification.retry import requeue_result
 
 ONE_NOTICE = 1
 """The limit for claiming notices (queued mails) for delivery."""

@@ -17,11 +17,11 @@ from tests.support.console.browsing import signed_in
 from tests.support.payments.restores import restorable_shop
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.domain import limits
-from veltrix.encoding.change_webhooks import RecordChange
-from veltrix.encoding.encryption import decrypt_secret
+from veltrix.formats.encoding.change_webhooks import RecordChange
+from veltrix.formats.encoding.encryption import decrypt_secret
 from veltrix.ports.members import Role
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.server.service import RegistrationService
+from veltrix.services.registration.service import RegistrationService
 
 
 async def advance_to_task_review(minutes: float = 6) -> None:

@@ -66,17 +66,17 @@ def twin_environment(seed: int) -> Iterator[TwinLoop]:
     with (
         virtual_time(loop),
         shortcuts(),
-        patch("veltrix.tasks.notifier.asyncio", SimpleNamespace(sleep=loop.wait_for_review)),
+        patch("veltrix.features.tasks.notifier.asyncio", SimpleNamespace(sleep=loop.wait_for_review)),
         # With growing pauses, a delay of seconds would move the poll of an open checkout to another step.
-        patch("veltrix.payments.online.poll_schedule._INTERVALS_MS", (60_000,)),
+        patch("veltrix.features.payments.online.poll_schedule._INTERVALS_MS", (60_000,)),
         # Timestamps would decide which entries these pages cut off.
-        patch("veltrix.console.organization.webhooks._DELIVERIES_SHOWN", 500),
-        patch("veltrix.console.access.audit_log._PAGE_SIZE", 500),
+        patch("veltrix.pages.console.organization.webhooks._DELIVERIES_SHOWN", 500),
+        patch("veltrix.pages.console.access.audit_log._PAGE_SIZE", 500),
         # The secret of a draw follows from a key, and the vaults take their keys from the system.
-        patch("veltrix.encoding.encryption.KeyedHashes.draw_secret", lambda _: f"{seed:064x}"),
+        patch("veltrix.formats.encoding.encryption.KeyedHashes.draw_secret", lambda _: f"{seed:064x}"),
         patch("time.monotonic", loop.time),
         patch("veltrix.adapters.system.SystemEntropy.token", entropy.token),
-        patch("veltrix.commands.submitter.RandomBytes.token", entropy.token),
+        patch("veltrix.foundation.commands.submitter.RandomBytes.token", entropy.token),
         patch("veltrix.app.data_directory.create_master_key", partial(create_master_key, key=b"k" * 32)),
     ):
         yield loop

@@ -26,10 +26,10 @@ from tests.support.twins.outputs import MAIL, Outputs, subject_of
 from veltrix.adapters.memory import MemoryBeacon, MemoryMailbox
 from veltrix.adapters.system import SystemClock
 from veltrix.app.embedded import embedded
+from veltrix.foundation.web.authentication import new_api_key
 from veltrix.ports.access import Scope
 from veltrix.ports.ledger import Changes, Ledger
 from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost
-from veltrix.web.authentication import new_api_key
 
 _SETTINGS = "[log]\npartitions = 2\n"
 _WORK_S = 0.35

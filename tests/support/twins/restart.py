@@ -6,7 +6,7 @@ import asyncio
 from contextlib import suppress
 
 from tests.support.twins.installation import Installation
-from veltrix.encoding.wire import decode_command
+from veltrix.formats.encoding.wire import decode_command
 from veltrix.ports.log import Appended, Record
 
 

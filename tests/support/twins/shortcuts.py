@@ -14,7 +14,7 @@ from httpx._urlparse import urlparse
 
 from tests.support.growth.installation import connect_without_fsync
 from veltrix.adapters.sqlite.database import Database
-from veltrix.kit.page_files import template_environment
+from veltrix.pages.kit.page_files import template_environment
 from veltrix.ports.isolation import Task
 
 _shared_templates = cache(template_environment)
@@ -45,7 +45,7 @@ def shortcuts() -> Iterator[None]:
         with (
             patch.object(Database, "connect", partialmethod(connect_without_fsync, Database.connect)),
             patch("veltrix.adapters.isolation.processes.Processes.run", _run_once),
-            patch("veltrix.kit.page_files.template_environment", _shared_templates),
+            patch("veltrix.pages.kit.page_files.template_environment", _shared_templates),
             patch("httpx._urls.urlparse", _parsed_url),
             patch.object(httpx.Cookies, "extract_cookies", _extract_new_cookies),
         ):

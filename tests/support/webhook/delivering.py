@@ -16,13 +16,13 @@ from tests.support.clock import within
 from tests.support.notification.harness import ORGANIZER, NotificationHarness, SeededRandomBytes, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
-from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
-from veltrix.notification.service import NotificationService
-from veltrix.notification.stores import NotificationStores
+from veltrix.formats.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.notification.stores import NotificationStores
 
 KEY = b"k" * 32
 LOOPBACK = ("127.0.0.0/8",)

@@ -38,6 +38,7 @@ from veltrix.cli.top.problems import problems
 from veltrix.cli.top.scraping import fetch
 from veltrix.config import LoadedConfig
 from veltrix.domain import limits
+from veltrix.foundation.web.authentication import new_api_key
 from veltrix.observability.problems import ProblemKind
 from veltrix.ops.audit import AuditReport
 from veltrix.ops.backup import back_up
@@ -47,7 +48,6 @@ from veltrix.ops.preflight.problems import send_test_alerts
 from veltrix.ops.stores import api_keys, documents
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Mismatch
-from veltrix.web.authentication import new_api_key
 
 SHORT_LIMITS = {
     "PROBLEM_CHECK_INTERVAL_S": 0.2,

@@ -25,11 +25,11 @@ from veltrix.config import load
 from veltrix.domain import limits
 from veltrix.lab.cluster.postgres import start_command
 from veltrix.lab.cluster.tools import unprivileged_account
-from veltrix.ops.cluster_files import etcd
-from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
 from veltrix.ops.doctor import DoctorOptions, examine_all
 from veltrix.ops.findings import State
 from veltrix.ops.preflight.maintenance import examine_maintenance
+from veltrix.ops.setup.cluster_files import etcd
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER, PostgresNode
 
 ALLOWED = "one host may be stopped"
 

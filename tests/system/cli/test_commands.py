@@ -123,7 +123,9 @@ sys.exit({module!r} in sys.modules)
 
 def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
     """Only the HTTP processes need that module, and skipping it makes `veltrix serve` start faster."""
-    code = "import sys, veltrix.app.embedded; sys.exit('veltrix.server.service' in sys.modules)"
+    code = (
+        "import sys, veltrix.app.embedded; sys.exit('veltrix.services.registration.service' in sys.modules)"
+    )
     result = subprocess.run(
         [sys.executable, "-c", code],
         env=environment(tmp_path),
@@ -138,7 +140,12 @@ def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
 def test_service_without_pages_or_mails_does_not_import_them(tmp_path, service):
     code = f"import sys, veltrix.app.cluster, veltrix.app.cluster_services.{service}; print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", code], env=environment(tmp_path), text=True)
-    assert not {"jinja2", "veltrix.notification", "veltrix.payments", "veltrix.server"} & set(modules.split())
+    assert not {
+        "jinja2",
+        "veltrix.services.notification",
+        "veltrix.features.payments",
+        "veltrix.services.registration",
+    } & set(modules.split())
 
 
 def test_version_is_printed_by_command_option_and_json(run_in_process):

@@ -23,9 +23,12 @@ def test_help_lists_every_command_without_importing_it(run_in_process):
         [sys.executable, "-c", script], check=True, capture_output=True, text=True
     ).stdout.split()
     assert "veltrix.cli.keys" in loaded
-    assert not {"veltrix.cli.lab.simulate", "veltrix.domain.decider", "veltrix.encoding.wire", "rich"} & set(
-        loaded
-    )
+    assert not {
+        "veltrix.cli.lab.simulate",
+        "veltrix.domain.decider",
+        "veltrix.formats.encoding.wire",
+        "rich",
+    } & set(loaded)
 
 
 async def test_event_list_shows_tickets_taken_and_local_start_time(shared_platform):

@@ -11,10 +11,10 @@ from tests.support.e2e.running import key_of, person
 from tests.support.planning import CALIBRATION
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile
+from veltrix.foundation.planning.store import save_calibration
 from veltrix.lab.calibration.journeys import measure_costs
 from veltrix.lab.calibration.machine import machine_name
 from veltrix.lab.load.platform import LocalPlatform
-from veltrix.planning.store import save_calibration
 
 
 async def test_plan_reads_free_seats_of_an_event_named_by_id_slug_or_url(shared_platform):

@@ -30,7 +30,9 @@ PLANTED_BUG = """
 from tests.support.simulator.mutants.planting import Mutant, Patch, plant
 
 patch = Patch(
-    "veltrix.processing.processor", "head.log_time_ms,", "head.log_time_ms and head.log_time_ms + 30_000,"
+    "veltrix.services.processing.processor",
+    "head.log_time_ms,",
+    "head.log_time_ms and head.log_time_ms + 30_000,",
 )
 plant(Mutant("a successor decides with a wrong time", "the same log gives the same ledger", (patch,)))
 """

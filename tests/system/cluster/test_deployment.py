@@ -25,7 +25,7 @@ from tests.support.cluster.paying_browsers import paying_browsers
 from tests.support.cluster.releases import RELEASES, check_out
 from tests.support.docs import pages
 from tests.support.docs.server.debian import debian
-from veltrix.ops.cluster_files.passwords import DATABASE_ROLES, Passwords
+from veltrix.ops.setup.cluster_files.passwords import DATABASE_ROLES, Passwords
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 

@@ -33,7 +33,7 @@ from veltrix.lab.cluster.monitoring import Monitoring
 from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing
 from veltrix.lab.rehearsal.shop import Shop
-from veltrix.ops.cluster_files.topology import SERVICES, Kind
+from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind
 
 pytestmark = pytest.mark.slow
 

@@ -34,7 +34,7 @@ from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
 from veltrix.lab.rehearsal.rehearse import Rehearsal, rehearse
 from veltrix.lab.rehearsal.stage import set_up_stage
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 pytestmark = pytest.mark.slow
 

@@ -25,8 +25,8 @@ from tests.support.paths import ROOT
 from tests.support.platform import POLL_S
 from veltrix.adapters.isolation import Processes, landlock, processes
 from veltrix.adapters.memory import MemoryIsolation
-from veltrix.organizers import images
-from veltrix.organizers.image_encoding import encode_picture
+from veltrix.features.organizers import images
+from veltrix.features.organizers.image_encoding import encode_picture
 from veltrix.ports.isolation import Limit, TaskFailed
 
 WARM_LIMITS = replace(LIMITS, warm_s=3_600)

@@ -16,8 +16,8 @@ from tests.support.engines import free_port, running
 from tests.support.payments.account_checks import NOTICE_URL, make_check
 from tests.support.programs import installed
 from veltrix.adapters.payment_providers.stripe import VERSION, Stripe
-from veltrix.payments.online.accounts import StoredProviderAccount
-from veltrix.payments.online.check.steps import CheckRun
+from veltrix.features.payments.online.accounts import StoredProviderAccount
+from veltrix.features.payments.online.check.steps import CheckRun
 
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool}
 

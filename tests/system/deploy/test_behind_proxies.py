@@ -20,8 +20,8 @@ from tests.support.platform import order_body
 from tests.support.programs import program
 from tests.support.serving import served_app
 from veltrix.domain import limits
-from veltrix.texts import texts
-from veltrix.web.rate_limits import forwarded_for
+from veltrix.formats.texts import texts
+from veltrix.foundation.web.rate_limits import forwarded_for
 
 MIB = 2**20
 TICKETS_SAVED_OFFLINE = "document.querySelector('article').dataset.kept"

@@ -16,7 +16,7 @@ from tests.support.serving import served_app
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
-from veltrix.texts import STANDARD_LANGUAGES
+from veltrix.formats.texts import STANDARD_LANGUAGES
 
 
 @asynccontextmanager

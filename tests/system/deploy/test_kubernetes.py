@@ -28,9 +28,9 @@ from tests.support.paths import DEPLOY
 from tests.support.programs import installed
 from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET, running_provider
 from veltrix.lab.rehearsal.shop import Shop
-from veltrix.ops.cluster_files.credentials import Credentials, Tls
-from veltrix.ops.cluster_files.private_files import write_private
-from veltrix.ops.cluster_files.topology import SERVICES
+from veltrix.ops.setup.cluster_files.credentials import Credentials, Tls
+from veltrix.ops.setup.cluster_files.private_files import write_private
+from veltrix.ops.setup.cluster_files.topology import SERVICES
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 

@@ -4,9 +4,9 @@ import pytest
 
 from tests.support.browser import browser
 from tests.support.e2e.running import ServerProcess
-from veltrix.formatting.formats import STANDARD_LANGUAGES
-from veltrix.formatting.formatter import Formatter
-from veltrix.texts import texts
+from veltrix.formats.formatting.formats import STANDARD_LANGUAGES
+from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.texts import texts
 
 pytestmark = pytest.mark.quick
 

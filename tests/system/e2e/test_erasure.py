@@ -20,7 +20,7 @@ from tests.support.replica.advice import follow_advice
 from veltrix.domain.commands import Envelope
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.orders.registration import EncryptedPayload
-from veltrix.encoding.wire import decode_command
+from veltrix.formats.encoding.wire import decode_command
 
 NAME, EMAIL = "Zwetschgenbaum Quirin", "quirin.zwetschgenbaum@example.org"
 

@@ -9,7 +9,7 @@ import email.policy
 
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.invoices.business import BANK, SELLER, TAXED_EVENT, post_payment, text_of_pdf
-from veltrix.texts import as_message_template, texts
+from veltrix.formats.texts import as_message_template, texts
 
 CUSTOM_TEMPLATE = {"subject": "Your place", "text": "Hello {{ name }}, your place: {{ link }}"}
 

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import msgspec
 
+from veltrix.adapters.outbound.route import DIRECT, Route, default_tls
 from veltrix.domain import limits
 from veltrix.domain.draws.protocol import QUICKNET
-from veltrix.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Unavailable
 
 if TYPE_CHECKING:

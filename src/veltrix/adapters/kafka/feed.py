@@ -26,7 +26,7 @@ from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
-from veltrix.encoding.wire import WireError, decode_fact, encode_fact
+from veltrix.formats.encoding.wire import WireError, decode_fact, encode_fact
 from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.feed import FactBatch, Subscription
 

@@ -17,7 +17,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from veltrix.adapters.kafka.errors import is_consumer_group_error
 from veltrix.adapters.kafka.settings import KafkaSettings, consumer_config
 from veltrix.adapters.kafka.topics import Admin
-from veltrix.encoding.wire import WireError, decode_fact
+from veltrix.formats.encoding.wire import WireError, decode_fact
 from veltrix.ports.errors import Unavailable
 
 _INITIAL_LOOKBACK: Final = 64

@@ -172,7 +172,7 @@ class NoticeRows:
     def _expire_lease(self, entry: NoticeEntry, now_ms: int, *, hold: bool) -> None:
         """Record an attempt with unknown outcome, because the lease's holder may have sent the notice.
 
-        The notice is then claimed again or held; see `notification/retry.py`.
+        The notice is then claimed again or held; see `services/notification/retry.py`.
         """
         started_ms = entry.last_attempt_ms if entry.last_attempt_ms is not None else now_ms
         entry.record_attempt(

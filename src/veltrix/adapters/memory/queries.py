@@ -28,7 +28,7 @@ from veltrix.domain.orders.registration import (
     listed_draw_entries,
 )
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.encoding.wire import encode_fact, encode_stored_spec
+from veltrix.formats.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, PartitionHead, ticket_row_status

@@ -11,9 +11,9 @@ from urllib.parse import unquote, urlencode
 
 import msgspec
 
+from veltrix.adapters.outbound.route import Route
 from veltrix.adapters.payment_providers.transport import Transport
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.outbound.route import Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import CheckoutRequest, NotPermitted, RefundOrder, TooManyRequests
 from veltrix.ports.payment_setup import Interceptor

@@ -19,6 +19,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import msgspec
 
+from veltrix.adapters.outbound.route import DIRECT, Route
 from veltrix.adapters.payment_providers.http import (
     Conflict,
     HttpProvider,
@@ -32,7 +33,6 @@ from veltrix.adapters.payment_providers.http import (
 from veltrix.adapters.payment_providers.methods import open_with_methods
 from veltrix.domain.languages import best_tag
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from veltrix.adapters.outbound.client import HttpClient, NoResponse, NotSent
+from veltrix.adapters.outbound.route import DIRECT, Route
 from veltrix.domain import limits
-from veltrix.outbound.client import HttpClient, NoResponse, NotSent
-from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 

@@ -18,7 +18,7 @@ from veltrix.adapters.postgres.rows import (
 )
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
-from veltrix.encoding.wire import encode_fact
+from veltrix.formats.encoding.wire import encode_fact
 from veltrix.ports.ledger import Changes
 
 _PARAMETER_COUNT: Final = 22

@@ -36,7 +36,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import RequiredKeys
-from veltrix.encoding.wire import PENDING_DRAW
+from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Rejected
 from veltrix.ports.ledger import (
     Changes,

@@ -32,7 +32,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
 from veltrix.domain.outcomes import Decision
-from veltrix.encoding.wire import PENDING_DRAW, decode_fact
+from veltrix.formats.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead

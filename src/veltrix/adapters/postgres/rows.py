@@ -15,7 +15,7 @@ from msgspec import UNSET
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.encoding.wire import decode_stored_spec, encode_stored_spec
+from veltrix.formats.encoding.wire import decode_stored_spec, encode_stored_spec
 from veltrix.ports.ledger import TICKET_ROW_STATUSES, PartitionHead, Term, ticket_row_status
 
 IS_ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"

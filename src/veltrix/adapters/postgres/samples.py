@@ -13,7 +13,7 @@ import json
 from typing import Any, Final
 
 from veltrix.adapters.postgres.server import Postgres
-from veltrix.encoding.wire import decode_spec
+from veltrix.formats.encoding.wire import decode_spec
 from veltrix.ports.samples import Balance, PoolNumbers, Run
 
 _EVENTS: Final = "SELECT id FROM ledger.events WHERE id > $1 ORDER BY id LIMIT $2"

@@ -1,7 +1,7 @@
 """Classifies a mail server's error replies: caused by this mail, caused by our account, or ambiguous.
 
 The SMTP step and the status codes (RFC 3463) decide, because each provider has its own wording. Only the
-codes are stored, because the text may name the recipient. `notification/blame.py` resolves ambiguous
+codes are stored, because the text may name the recipient. `services/notification/blame.py` resolves ambiguous
 refusals.
 """
 

@@ -300,7 +300,7 @@ def _expire_leases(
 ) -> None:
     """End the attempts whose lease has expired.
 
-    The notice may have been sent, so the outcome is unknown (`notification/retry.py`).
+    The notice may have been sent, so the outcome is unknown (`services/notification/retry.py`).
     """
     expired = connection.execute(_EXPIRED_LEASES, (now_ms,)).fetchall()
     attempt_rows = []

@@ -37,7 +37,7 @@ from veltrix.adapters.sqlite.schema import (
 )
 from veltrix.adapters.sqlite.writer import NONE, Statement, bulk_inserts
 from veltrix.domain.events.event import Event
-from veltrix.encoding.wire import decode_spec, encode_fact
+from veltrix.formats.encoding.wire import decode_spec, encode_fact
 from veltrix.ports.errors import Fenced, PortError, Rejected
 from veltrix.ports.ledger import (
     TICKET_ROW_STATUSES,

@@ -25,7 +25,7 @@ from veltrix.adapters.sqlite.uploaded_files import read_parts
 from veltrix.adapters.sqlite.vault import KIND as VAULT
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import KEY
-from veltrix.encoding.wire import decode_spec
+from veltrix.formats.encoding.wire import decode_spec
 from veltrix.ports.documents import FILE_PART
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import PartitionHead, Term

@@ -42,7 +42,7 @@ from veltrix.domain.identifiers import first_offset
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import RequiredKeys
-from veltrix.encoding.wire import PENDING_DRAW
+from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity

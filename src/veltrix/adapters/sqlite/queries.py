@@ -49,7 +49,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
-from veltrix.encoding.wire import PENDING_DRAW
+from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead, Term
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views

@@ -18,7 +18,7 @@ from typing import Final, TypeVar
 from veltrix.adapters.sqlite.database import Database
 from veltrix.adapters.sqlite.faults import error_text
 from veltrix.adapters.sqlite.schema import KIND, row_id_of
-from veltrix.encoding.wire import decode_spec
+from veltrix.formats.encoding.wire import decode_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.samples import Balance, PoolNumbers, Run
 

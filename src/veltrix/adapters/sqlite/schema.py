@@ -17,7 +17,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.encoding.wire import decode_fact, decode_stored_spec, encode_stored_spec
+from veltrix.formats.encoding.wire import decode_fact, decode_stored_spec, encode_stored_spec
 
 PARTITION_SHIFT: Final = 48
 NUMBER_MASK: Final = (1 << PARTITION_SHIFT) - 1

@@ -1,8 +1,8 @@
 """Stores uploads as plain files beside `documents.db`, so that backups and the replica copy each only once.
 
-An upload is split into encrypted parts (`records/answer_files.py`). Each part has a row without content in
-the table `documents`, whose column `about` identifies the upload. The content of all parts is in one
-immutable file, which is written before the rows and deleted after them.
+An upload is split into encrypted parts (`foundation/records/answer_files.py`). Each part has a row without
+content in the table `documents`, whose column `about` identifies the upload. The content of all parts is in
+one immutable file, which is written before the rows and deleted after them.
 """
 
 from __future__ import annotations

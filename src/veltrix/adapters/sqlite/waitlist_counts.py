@@ -1,7 +1,8 @@
 """Counts the registrations ahead on a waitlist, without scanning the waitlist for each request.
 
 Every hundredth arrival number is cached until the partition's next batch, and a count starts at the nearest
-one. Unlike the positions in `commands/waitlist_positions.py`, a count never lags behind the ledger.
+one. Unlike the positions in `foundation/commands/waitlist_positions.py`, a count never lags behind the
+ledger.
 """
 
 from __future__ import annotations

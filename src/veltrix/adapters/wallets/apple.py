@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from veltrix.outbound.route import DIRECT, Route, default_tls
+from veltrix.adapters.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Rejected, Unavailable
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from veltrix.outbound.route import DIRECT, Route
+from veltrix.adapters.outbound.route import DIRECT, Route
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.system import Clock
 

@@ -9,9 +9,9 @@ from typing import Final
 
 from yarl import URL
 
+from veltrix.adapters.outbound.addresses import AddressPolicy, parse_ip_literal
+from veltrix.adapters.outbound.guard import HostResolver
 from veltrix.domain import limits
-from veltrix.outbound.addresses import AddressPolicy, parse_ip_literal
-from veltrix.outbound.guard import HostResolver
 from veltrix.ports.notification.channel import UrlRejection, UrlRejectionReason
 
 _LOCAL: Final = re.compile(r"(?:.*\.)?(?:localhost|local|internal|localdomain)\.?", re.IGNORECASE)
@@ -20,7 +20,8 @@ _PORT_MAX: Final = 65_535
 
 
 class WebhookDestinations:
-    """Applies the rules of `outbound/guard.py`, and parses URLs with the same library as the client."""
+    """Applies the rules of `adapters/outbound/guard.py`, and parses URLs with the same library as the
+    client."""
 
     def __init__(self, networks: Iterable[str] = (), *, names: HostResolver | None = None) -> None:
         self._policy = AddressPolicy(networks)

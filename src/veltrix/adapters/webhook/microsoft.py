@@ -13,10 +13,10 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
+from veltrix.adapters.outbound.addresses import AddressPolicy
+from veltrix.adapters.outbound.client import HttpClient, NoResponse, NotSent
+from veltrix.adapters.outbound.route import DIRECT, Route
 from veltrix.domain import limits
-from veltrix.outbound.addresses import AddressPolicy
-from veltrix.outbound.client import HttpClient, NoResponse, NotSent
-from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.notification.accounts import AccountFault, MicrosoftApp, NoToken
 
 _SCOPE: Final = "https://outlook.office365.com/.default"

@@ -1,6 +1,6 @@
 """Interprets the responses of webhook receivers, as Standard Webhooks 1.0 defines them.
 
-The retry policy is in `notification/retry.py`.
+The retry policy is in `services/notification/retry.py`.
 """
 
 from __future__ import annotations

@@ -31,15 +31,15 @@ from veltrix.app.service_settings import (
 from veltrix.app.telemetry import (
     watch_bounds,
 )
-from veltrix.invoices.attachments import InvoiceAttachments
-from veltrix.notification.circuit_breaker import announce_transport
-from veltrix.notification.service import NotificationService
+from veltrix.features.invoices.attachments import InvoiceAttachments
+from veltrix.foundation.records.brandings import BrandingStore
+from veltrix.foundation.records.mail_accounts import MailAccountStore
+from veltrix.foundation.records.message_barriers import MessageBarrierStore
+from veltrix.foundation.records.presentations import PresentationStore
+from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.observability.checker import RESOURCE, Checker
-from veltrix.records.brandings import BrandingStore
-from veltrix.records.mail_accounts import MailAccountStore
-from veltrix.records.message_barriers import MessageBarrierStore
-from veltrix.records.presentations import PresentationStore
-from veltrix.records.withheld_mails import WithheldMailStore
+from veltrix.services.notification.circuit_breaker import announce_transport
+from veltrix.services.notification.service import NotificationService
 
 
 async def build(setup: EngineSetup) -> ServiceProcess:

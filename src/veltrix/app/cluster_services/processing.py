@@ -18,7 +18,7 @@ from veltrix.app.telemetry import (
     watch_bounds,
 )
 from veltrix.config import Config
-from veltrix.processing.service import ProcessingService
+from veltrix.services.processing.service import ProcessingService
 
 
 async def build(setup: EngineSetup) -> ServiceProcess:

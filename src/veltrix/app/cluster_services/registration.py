@@ -45,8 +45,8 @@ from veltrix.app.service_settings import (
 from veltrix.app.telemetry import (
     watch_registration,
 )
-from veltrix.commands.settings import Settings
 from veltrix.config import Config
+from veltrix.foundation.commands.settings import Settings
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 

@@ -15,7 +15,7 @@ from veltrix.app.engines import (
 )
 from veltrix.app.runtime_settings import apply_logging
 from veltrix.config import Config
-from veltrix.processing.ticker import Ticker
+from veltrix.services.processing.ticker import Ticker
 
 
 @dataclass(slots=True)

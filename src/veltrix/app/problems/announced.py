@@ -10,9 +10,9 @@ from typing import Final, TypeAlias
 import msgspec
 
 from veltrix.adapters.sqlite.durable_files import write_durably
+from veltrix.foundation.records.store import RecordStore
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ports.system import Clock
-from veltrix.records.store import RecordStore
 
 KIND: Final = "announced_problems"
 _OWNER: Final = "veltrix-operator"

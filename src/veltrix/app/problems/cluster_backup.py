@@ -10,7 +10,7 @@ from veltrix.adapters.sql.tables import Tables
 from veltrix.app.problems.monitor import Checks
 from veltrix.config import Config
 from veltrix.domain import limits
-from veltrix.manual import MANUAL
+from veltrix.formats.manual import MANUAL
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 

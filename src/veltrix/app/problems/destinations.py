@@ -14,11 +14,11 @@ from veltrix.app.service_settings import route_of, smtp_of
 from veltrix.config import Config
 from veltrix.config.kinds import Secret
 from veltrix.domain import limits
-from veltrix.formatting.email_addresses import mailable_email
-from veltrix.notification.chat_messages import chat_body
+from veltrix.formats.formatting.email_addresses import mailable_email
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.channel import Mail, SendOutcome
 from veltrix.ports.notification.settings import WebhookFormat
+from veltrix.services.notification.chat_messages import chat_body
 
 Send: TypeAlias = Callable[[str, str], Awaitable[None]]
 """Tries once to send a subject and a text. Raises `PortError`."""

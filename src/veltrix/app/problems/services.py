@@ -9,19 +9,19 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.budget import UNLIMITED, MailBudget
-from veltrix.jobs.reaction_lag import ReactionLag
-from veltrix.jobs.stalls import DOCUMENT_KINDS, Stalls, WorkKind
+from veltrix.features.payments.online.accounts import KIND, StoredProviderAccount
+from veltrix.features.payments.online.records import PaymentRecord, Stage
+from veltrix.foundation.jobs.reaction_lag import ReactionLag
+from veltrix.foundation.jobs.stalls import DOCUMENT_KINDS, Stalls, WorkKind
+from veltrix.foundation.records.store import RecordStore
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind, provider_down, stalled_work
-from veltrix.payments.online.accounts import KIND, StoredProviderAccount
-from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.notification.notices import EMAIL, Deliveries, account_target
 from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
 from veltrix.ports.system import Clock, Entropy
-from veltrix.records.store import RecordStore
 
 _PAYMENT_KIND: Final = DOCUMENT_KINDS[WorkKind.PAYMENT]
 

@@ -20,13 +20,13 @@ from veltrix.app.problems.storage import StorageChecks
 from veltrix.app.registration import RegistrationPorts
 from veltrix.app.service_settings import mail_budget_of, payment_providers_of
 from veltrix.config import Config
-from veltrix.jobs.reaction_lag import ReactionLag
-from veltrix.jobs.reactions import ReactionStore
-from veltrix.jobs.stalls import Stalls
+from veltrix.foundation.jobs.reaction_lag import ReactionLag
+from veltrix.foundation.jobs.reactions import ReactionStore
+from veltrix.foundation.jobs.stalls import Stalls
+from veltrix.foundation.records.store import RecordStore
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.problems import ProblemKind
-from veltrix.records.store import RecordStore
 
 
 def operator_alerts(

@@ -64,7 +64,7 @@ def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Ite
     import urllib.request
 
     from veltrix.cli.common.failures import Failure
-    from veltrix.formatting.codes import parse_secret
+    from veltrix.formats.formatting.codes import parse_secret
 
     key = parse_secret(key)
     if not key:

@@ -37,8 +37,8 @@ def refuse_alias(config: Config, organizer: str | None) -> None:
 
 async def _aliases(config: Config) -> tuple[str, ...]:
     from veltrix.adapters.system import SystemClock, SystemEntropy
+    from veltrix.foundation.records.brandings import BrandingStore
     from veltrix.ops.stores import documents, links_signer
-    from veltrix.records.brandings import BrandingStore
 
     # Some commands need no master key, and a list must not create a store.
     if not os.access(config.secrets.master_key_file, os.R_OK) or not store_exists(config, "documents.db"):

@@ -14,8 +14,8 @@ from veltrix.cli.common.exit_codes import ExitCode
 if TYPE_CHECKING:
     from veltrix.cli.common.failures import Failure
     from veltrix.config import Config
+    from veltrix.foundation.web.problems import Problem
     from veltrix.ports.registration import NotificationPorts
-    from veltrix.web.problems import Problem
 
 T = TypeVar("T")
 CLI_AUTHOR: Final = "command line"
@@ -27,7 +27,7 @@ def with_notification_ports(config: Config, operation: Callable[[NotificationPor
     import asyncio
 
     from veltrix.app.notification_ports import open_notification_ports
-    from veltrix.web.problems import Problem
+    from veltrix.foundation.web.problems import Problem
 
     async def main() -> T:
         async with open_notification_ports(config) as ports:
@@ -66,8 +66,8 @@ def request_body(body_type: type[Any], values: dict[str, Any]) -> Any:
     """Validate option values by converting them to a request body type of the API."""
     import msgspec
 
-    from veltrix.web.problems import invalid_body
-    from veltrix.web.requests import parse_msgspec_error
+    from veltrix.foundation.web.problems import invalid_body
+    from veltrix.foundation.web.requests import parse_msgspec_error
 
     try:
         return msgspec.convert(values, body_type)

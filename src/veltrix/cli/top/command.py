@@ -100,7 +100,7 @@ def _cluster_urls(directory: Path) -> dict[str, str]:
     from veltrix.cli.common.failures import Failure
     from veltrix.lab.cluster.local import PLAN_FILE
     from veltrix.lab.cluster.plan import Plan
-    from veltrix.ops.cluster_files.topology import SERVICES, Kind
+    from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind
 
     try:
         plan = Plan.read(directory / PLAN_FILE)

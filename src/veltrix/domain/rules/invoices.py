@@ -8,7 +8,8 @@ invoice gets another open invoice, and a correction replaces only the invoice th
 An order is everything that one buyer is charged for, and `order` is its id. After a ticket transfer or a
 booking of several dates, an order spans several registrations. Its documents are stored on one of them, the
 billing registration, whose new version is `after`. Other processes may own the other registrations, so such
-invoices are corrected only by a command from `invoices/reconciler.py`, which brings their lines along.
+invoices are corrected only by a command from `features/invoices/reconciler.py`, which brings their lines
+along.
 """
 
 from __future__ import annotations

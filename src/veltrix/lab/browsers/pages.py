@@ -18,8 +18,8 @@ from typing import Any, Final
 import brotli
 import zstandard
 
-from veltrix.texts import texts
-from veltrix.web.problem_codes import problem_text
+from veltrix.formats.texts import texts
+from veltrix.foundation.web.problem_codes import problem_text
 
 _PAGE_CACHE_SIZE: Final = 512
 _DECODERS: Final[dict[bytes, Callable[[bytes], bytes]]] = {

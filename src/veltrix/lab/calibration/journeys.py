@@ -17,6 +17,7 @@ from dataclasses import astuple, dataclass, fields, replace
 from typing import Any, Final
 
 from veltrix.app.process import raise_file_limit
+from veltrix.foundation.planning.inputs import Cost, Costs, Tls
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, cpu_s_of_request, expected_mail_count
 from veltrix.lab.browsers.crowd import Crowd
@@ -30,7 +31,6 @@ from veltrix.lab.load.options import LoadOptions, Payment
 from veltrix.lab.load.platform import LocalPlatform
 from veltrix.lab.load.progress import NoProgress
 from veltrix.lab.load.run import gc_disabled
-from veltrix.planning.inputs import Cost, Costs, Tls
 
 PEOPLE: Final = 2_000
 """The largest crowd. With it, measuring takes about half a minute."""

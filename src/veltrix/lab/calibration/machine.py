@@ -18,8 +18,8 @@ from veltrix.app.process import http_processes_of, raise_file_limit
 from veltrix.app.service_settings import provider_rates
 from veltrix.config import Config
 from veltrix.domain.mail.budget import MailBudget
+from veltrix.foundation.planning.inputs import Recovery, Setup
 from veltrix.lab.rehearsal.report import RESULTS_FILE, read_results
-from veltrix.planning.inputs import Recovery, Setup
 
 _CGROUP: Final = Path("/sys/fs/cgroup")
 _PROCESSOR: Final = re.compile(r"^model name\s*: (.+)$", re.MULTILINE)

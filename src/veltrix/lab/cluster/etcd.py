@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ops.cluster_files.credentials import Tls
-from veltrix.ops.cluster_files.etcd import EtcdMember, flags
+from veltrix.ops.setup.cluster_files.credentials import Tls
+from veltrix.ops.setup.cluster_files.etcd import EtcdMember, flags
 
 
 def start_command(

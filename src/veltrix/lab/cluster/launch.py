@@ -20,13 +20,13 @@ from veltrix.domain import limits
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.plan import LOOPBACK, Plan
 from veltrix.lab.cluster.tools import Account, Tools, unprivileged_account
-from veltrix.ops.cluster_files import early_failover
-from veltrix.ops.cluster_files.credentials import Credentials, Tls
-from veltrix.ops.cluster_files.generator import Generator
-from veltrix.ops.cluster_files.kafka import cluster_id
-from veltrix.ops.cluster_files.postgres import SUPERUSER
-from veltrix.ops.cluster_files.private_files import write_private
-from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node
+from veltrix.ops.setup.cluster_files import early_failover
+from veltrix.ops.setup.cluster_files.credentials import Credentials, Tls
+from veltrix.ops.setup.cluster_files.generator import Generator
+from veltrix.ops.setup.cluster_files.kafka import cluster_id
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.private_files import write_private
+from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind, Node
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _FALLBACK_ROOT: Final = Path("/var/tmp")  # noqa: S108 - each cluster owns a uniquely named subdirectory

@@ -27,9 +27,9 @@ from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_
 from veltrix.lab.cluster.postgres import forget_postmaster, postmaster_pid
 from veltrix.lab.cluster.processes import Process, Registry, find, process_tree, stop_all
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ops.cluster_files import early_failover
-from veltrix.ops.cluster_files.generator import OPERATOR_SECRETS
-from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind, Node
+from veltrix.ops.setup.cluster_files import early_failover
+from veltrix.ops.setup.cluster_files.generator import OPERATOR_SECRETS
+from veltrix.ops.setup.cluster_files.topology import ENGINES, SERVICES, Kind, Node
 
 PLAN_FILE: Final = "cluster.json"
 VARIABLES_FILE: Final = "run/variables.json"

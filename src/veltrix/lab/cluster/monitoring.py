@@ -24,8 +24,8 @@ from veltrix.lab.cluster.tools import INSTALL_HINT, Tools
 from veltrix.observability.prometheus import Target, alertmanager_file, graphs_page, prometheus_file
 from veltrix.observability.provisioning import grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
-from veltrix.ops.cluster_files.monitoring import dashboards
-from veltrix.ops.cluster_files.topology import SERVICES, Kind
+from veltrix.ops.setup.cluster_files.monitoring import dashboards
+from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind
 
 PROMETHEUS: Final = "prometheus"
 ALERTMANAGER: Final = "alertmanager"

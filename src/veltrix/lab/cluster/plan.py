@@ -11,7 +11,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final
 
-from veltrix.ops.cluster_files.topology import ENGINES, PORT_NAMES, SERVICES, Kind, Node, Topology
+from veltrix.ops.setup.cluster_files.topology import ENGINES, PORT_NAMES, SERVICES, Kind, Node, Topology
 
 FORMAT: Final = 1
 LOOPBACK: Final = "127.0.0.1"

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode, parameters
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER, PostgresNode, parameters
 
 
 def trust_rules(networks: Sequence[str]) -> list[str]:

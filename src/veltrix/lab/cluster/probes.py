@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.observability.diagnosis import CHECK_EXPLANATIONS
-from veltrix.ops.cluster_files.postgres import SUPERUSER
-from veltrix.ops.cluster_files.topology import Kind, Node
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.topology import Kind, Node
 
 if TYPE_CHECKING:
     from confluent_kafka.admin import AdminClient

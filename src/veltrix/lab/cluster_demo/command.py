@@ -29,7 +29,7 @@ from veltrix.lab.rehearsal.interruptions import in_thread, run_and_clean_up
 from veltrix.lab.rehearsal.journeys import open_paid_event
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.stage import Stage, set_up_stage
-from veltrix.ops.cluster_files.topology import SERVICES, Kind
+from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind
 
 DIRECTORY: Final = Path("var/demo-cluster")
 _PROGRAM: Final = os.path.relpath(Path(sys.executable).with_name("veltrix"))

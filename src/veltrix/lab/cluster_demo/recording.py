@@ -14,7 +14,7 @@ from typing import Final
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.rehearsal.journeys import WAIT_GOAL_S, longest_wait_s
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 LEADERS: Final = {
     Kind.PROCESSING: "Deciding process",

@@ -17,7 +17,7 @@ from rich.text import Text
 
 from veltrix.lab.cluster_demo.recording import COLUMNS, Recording
 from veltrix.lab.rehearsal.report import VERDICT_STYLES
-from veltrix.ops.cluster_files.topology import Kind, Node, Topology
+from veltrix.ops.setup.cluster_files.topology import Kind, Node, Topology
 
 _JOBS: Final = {
     Kind.REGISTRATION: "Serves pages",

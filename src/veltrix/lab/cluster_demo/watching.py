@@ -13,7 +13,7 @@ from veltrix.lab.cluster.probes import TIMEOUT_S, kafka_admin
 from veltrix.lab.cluster_demo.recording import Recording
 from veltrix.lab.rehearsal.faults import COMMAND_TOPIC, FaultContext
 from veltrix.observability.prometheus import MAIN_QUERIES
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 INTERVAL_S: Final = 1.0
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, NamedTuple
 
-from veltrix.formatting.email_addresses import canonical_email
+from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.lab.invariants.history import (
     ANSWERED,
     REPEATS,

@@ -10,8 +10,8 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.orders.registration import ACTIVE, Registration
-from veltrix.jobs.runner import Job, JobStatus
-from veltrix.web.problems import Problem
+from veltrix.foundation.jobs.runner import Job, JobStatus
+from veltrix.foundation.web.problems import Problem
 
 RETRIES_PER_MINUTE_MAX: Final = 6.0
 """The retry limit for one command or payment, once an outage has lasted for minutes."""

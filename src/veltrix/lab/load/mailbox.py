@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.formatting.email_addresses import canonical_email
+from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.lab.invariants.history import History, Kind
 from veltrix.lab.load.client import ClientError, HttpClient
 from veltrix.lab.load.progress import ProgressListener

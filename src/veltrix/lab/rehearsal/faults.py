@@ -25,7 +25,7 @@ from veltrix.lab.cluster.probes import connect, kafka_admin
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.provider import Provider
 from veltrix.lab.rehearsal.slowdowns import slow_disk, throttled
-from veltrix.ops.cluster_files.topology import Kind, Node
+from veltrix.ops.setup.cluster_files.topology import Kind, Node
 
 COMMAND_TOPIC: Final = "veltrix.commands"
 _LEADER_PROBES: Final = 5

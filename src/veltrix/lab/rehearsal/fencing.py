@@ -13,7 +13,7 @@ from typing import Final
 
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.rehearsal.faults import FaultContext
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 _STEP_DOWN_MESSAGES: Final = frozenset({"fenced", "partition_interrupted", "partition_lost", "lease_lost"})
 _TAKEOVER_MESSAGE: Final = "partition_taken"

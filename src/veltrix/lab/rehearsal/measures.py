@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from veltrix.lab.invariants.history import History
 from veltrix.lab.load.client import ClientError, HttpClient, Target
-from veltrix.ops.cluster_files.topology import Node
+from veltrix.ops.setup.cluster_files.topology import Node
 
 STALL_MIN_S: Final = 0.25
 SCRAPE_INTERVAL_S: Final = 0.25

@@ -36,7 +36,7 @@ from veltrix.lab.rehearsal.journeys import browse, fit_rate, longest_wait_s, ope
 from veltrix.lab.rehearsal.measures import OffsetWatcher, acceptance_times, decision_times, longest_stall
 from veltrix.lab.rehearsal.report import CHECKS, MONEY_CHECK, NO_TICKET_CHECK, Result
 from veltrix.lab.rehearsal.stage import PATIENCE_S, Stage
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 READY_TIMEOUT_S: Final = 240.0
 _COLD_START_S: Final = 600.0

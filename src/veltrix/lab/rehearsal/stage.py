@@ -19,8 +19,8 @@ from veltrix.lab.rehearsal.commands import ORGANIZER, new_key
 from veltrix.lab.rehearsal.interruptions import StatusCallback, in_thread
 from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET, Provider, running_provider
 from veltrix.lab.rehearsal.shop import Shop
-from veltrix.ops.cluster_files.generator import TEMPLATES
-from veltrix.ops.cluster_files.topology import Kind
+from veltrix.ops.setup.cluster_files.generator import TEMPLATES
+from veltrix.ops.setup.cluster_files.topology import Kind
 
 PATIENCE_S: Final = 120.0
 

@@ -15,7 +15,6 @@ from math import inf
 from typing import Any, Final, NamedTuple, cast
 
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
-from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import (
     BeginRefund,
@@ -34,9 +33,10 @@ from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.rules_versions import Since
-from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
-from veltrix.encoding.wire import decode_command
-from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.formats.encoding.encryption import DecryptionError, Person, decrypt_payload
+from veltrix.formats.encoding.wire import decode_command
+from veltrix.foundation.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.admission import check_admission, check_application_answers
 from veltrix.lab.invariants.answers import out_of_order

@@ -28,11 +28,12 @@ from veltrix.adapters.memory import (
     MemoryVault,
 )
 from veltrix.adapters.memory.notice_rows import NoticeEntry
-from veltrix.commands.settings import Settings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
+from veltrix.foundation.commands.settings import Settings
+from veltrix.foundation.web.meters import NoMeters
 from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.beacon import SimBeacon
 from veltrix.lab.simulator.chance import RandomStreams
@@ -49,12 +50,6 @@ from veltrix.lab.simulator.log import LogEngine
 from veltrix.lab.simulator.loop import SimProcess, SimulatedLoop
 from veltrix.lab.simulator.network import Network, Server
 from veltrix.lab.simulator.topics import SimFeed, SimReplies, Topic
-from veltrix.notification.config import NotificationConfig
-from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.mail.previews import TemplatePreviews
-from veltrix.notification.mail_routing import MailRouter
-from veltrix.notification.service import NotificationService
-from veltrix.notification.stores import NotificationStores
 from veltrix.observability.metrics import NullMetrics
 from veltrix.observability.tracing import OFF
 from veltrix.ports.errors import PortError
@@ -63,10 +58,15 @@ from veltrix.ports.ledger import Changes, Term
 from veltrix.ports.notification.notices import OPEN, Result
 from veltrix.ports.registration import ConsolePorts, NotificationPorts, Ports
 from veltrix.ports.system import Clock
-from veltrix.processing.service import ProcessingService
-from veltrix.server.service import RegistrationService
-from veltrix.server.wiring.foundation import Externals
-from veltrix.web.meters import NoMeters
+from veltrix.services.notification.config import NotificationConfig
+from veltrix.services.notification.mail.built_in_texts import built_in_texts
+from veltrix.services.notification.mail.previews import TemplatePreviews
+from veltrix.services.notification.mail_routing import MailRouter
+from veltrix.services.notification.service import NotificationService
+from veltrix.services.notification.stores import NotificationStores
+from veltrix.services.processing.service import ProcessingService
+from veltrix.services.registration.service import RegistrationService
+from veltrix.services.registration.wiring.foundation import Externals
 
 SIMULATION_START_MS: Final = 1_800_000_000_000
 ENGINES: Final = ("log", "ledger", "vault", "notices", "coordinator", "topics")

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from itertools import count
 from typing import Any, Final
 
+from veltrix.foundation.records.invitations import Invitation, InvitationStore
 from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import SIMULATION_START_MS, Cluster
@@ -22,7 +23,6 @@ from veltrix.lab.simulator.conference import (
 from veltrix.lab.simulator.exchanges import BUYER, Exchange
 from veltrix.lab.simulator.series import OrganizerAsk
 from veltrix.lab.simulator.workload import TICKET_TYPES, ask_until_answered
-from veltrix.records.invitations import Invitation, InvitationStore
 
 COURSES: Final = 2
 DAYS: Final = 4

@@ -9,7 +9,7 @@ from itertools import count
 from typing import Any, Final
 
 from veltrix.domain.draws.protocol import ROUND_DELAY_MS
-from veltrix.encoding.wire import rfc3339
+from veltrix.formats.encoding.wire import rfc3339
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.conference import ONLINE_PAYMENT_SETTINGS, TICKET_PRICE_MINOR

@@ -22,7 +22,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import RequiredKeys
-from veltrix.encoding.wire import WireError, decode_command
+from veltrix.formats.encoding.wire import WireError, decode_command
 from veltrix.lab.simulator.ledger import EngineLedger
 from veltrix.lab.simulator.log import LogEngine
 from veltrix.lab.simulator.loop import SimulatedLoop

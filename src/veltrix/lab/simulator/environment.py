@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from random import Random
 from typing import Any, Final
 
-import veltrix.processing.processor
+import veltrix.services.processing.processor
 from veltrix.domain import decider, limits
 from veltrix.lab.simulator.loop import CURRENT_PROCESS, Forbidden
 from veltrix.ports import simulated
@@ -144,7 +144,7 @@ def simulate_releases(old_release_hosts: set[str]) -> Generator[None]:
     The services look the rules up in module attributes, which are replaced for the time of a run.
     """
     rules_by_release: Any = _RulesByRelease(decider.RULES, old_release_hosts)
-    modules: tuple[Any, ...] = (decider, veltrix.processing.processor)
+    modules: tuple[Any, ...] = (decider, veltrix.services.processing.processor)
     rules = decider.RULES
     try:
         for module in modules:

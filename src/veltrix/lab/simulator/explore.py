@@ -19,6 +19,7 @@ from typing import Any, Final
 
 import msgspec
 
+from veltrix.foundation.web.authentication import new_api_key
 from veltrix.lab.simulator import checks
 from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import NEW_RELEASE, OLD_RELEASE, Cluster
@@ -51,7 +52,6 @@ from veltrix.lab.simulator.workload import ChangingRegistrants, TicketScanners, 
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import ConsolePorts
 from veltrix.ports.simulated import MARKS, SITES
-from veltrix.web.authentication import new_api_key
 
 RUN_MAX_S: Final = 1_800.0
 FEATURES: Final = {

@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import Final
 
 from veltrix.domain.mail.budget import UNLIMITED, MailBudget
-from veltrix.encoding.encryption import AddressHashes
+from veltrix.features.messaging.bounces import BounceHandler
+from veltrix.formats.encoding.encryption import AddressHashes
+from veltrix.foundation.web.problems import Problem
 from veltrix.lab.simulator.cluster import SECRET, Cluster
-from veltrix.messaging.bounces import BounceHandler
 from veltrix.ports.notification.accounts import MailAccount, MailSecurity
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
-from veltrix.web.problems import Problem
 
 _QUOTAS_PER_MINUTE: Final = (3, 10, 30)
 _QUOTA_LIFT_DELAY_S: Final = 70.0

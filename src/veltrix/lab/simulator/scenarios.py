@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from veltrix.domain import limits
-from veltrix.encoding.wire import COMMAND_VERSION
+from veltrix.formats.encoding.wire import COMMAND_VERSION
 from veltrix.lab.simulator.disasters.run import DISASTERS
 from veltrix.lab.simulator.environment import LOWERED_DRAW_LIMITS, LOWERED_LIMITS
 from veltrix.lab.simulator.faults import FAULTS, Strike

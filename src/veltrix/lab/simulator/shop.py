@@ -20,10 +20,11 @@ from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import order_awaiting_invoice
-from veltrix.invoices.bills import orders_of
-from veltrix.jobs.reactions import ReactionName
-from veltrix.jobs.runner import Job
-from veltrix.journal.conversion import concerns_journal
+from veltrix.features.invoices.bills import orders_of
+from veltrix.features.journal.conversion import concerns_journal
+from veltrix.foundation.jobs.reactions import ReactionName
+from veltrix.foundation.jobs.runner import Job
+from veltrix.foundation.records.store import RecordStore
 from veltrix.lab.invariants.online import PaymentAtProvider
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
@@ -40,7 +41,6 @@ from veltrix.ports.order_rows import OrderRowStore
 from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import ProviderPaymentState, RefundState
 from veltrix.ports.queries import Queries
-from veltrix.records.store import RecordStore
 
 PAYMENT_ACCOUNT: Final = {"provider": "stripe", "secret": "rk_live_1"}
 SELLER: Final = {

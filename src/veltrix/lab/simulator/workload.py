@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from veltrix.domain import limits
-from veltrix.encoding.wire import rfc3339
+from veltrix.formats.encoding.wire import rfc3339
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import NDJSON, SIMULATION_START_MS, Cluster, Host, SimResponse
 from veltrix.lab.simulator.exchanges import Exchange, held_until_ms

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
-from veltrix.encoding.encryption import DecryptionError
+from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.ops.restoring.precautions import event_batches
 from veltrix.ports.paging import all_registrations
 from veltrix.ports.queries import Filter, Queries

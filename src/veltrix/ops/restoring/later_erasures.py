@@ -20,15 +20,15 @@ from veltrix.domain.commands import KIND_OF, Envelope, ErasePerson
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.payloads import payloads_of
-from veltrix.encoding.wire import WireError, decode_command
+from veltrix.formats.encoding.wire import WireError, decode_command
+from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
-from veltrix.schemas.personal_data import decrypt_payloads
 
 if TYPE_CHECKING:
+    from veltrix.features.organizers.privacy.data_subject import DataSubject
     from veltrix.ops.restoring.session import RestoreSession
-    from veltrix.organizers.privacy.data_subject import DataSubject
 
 _MAX_ROW_ID: Final = 2**63 - 1
 """SQLite's largest row id."""
@@ -81,7 +81,7 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
 
     Each erasure is appended to the log even if its event was lost, so that future restores also repeat it.
     """
-    from veltrix.server.wiring.personal_data import erasure_operations  # loads all features
+    from veltrix.services.registration.wiring.personal_data import erasure_operations  # loads all features
 
     foundation = session.foundation
     by_event = defaultdict[str, list[Envelope]](list)
@@ -101,7 +101,7 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
 
 async def find_people_to_erase(erasures: Sequence[Envelope], session: RestoreSession) -> list[DataSubject]:
     """Identify the people whose erasures are about to be replayed, while their addresses are readable."""
-    from veltrix.server.wiring.personal_data import erasure_operations
+    from veltrix.services.registration.wiring.personal_data import erasure_operations
 
     operations = erasure_operations(session.foundation, session.features)
     subjects = list["DataSubject"]()
@@ -119,7 +119,7 @@ async def find_people_to_erase(erasures: Sequence[Envelope], session: RestoreSes
 
 async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession) -> None:
     """Delete the personal data that destroying encryption keys does not erase, such as invitations."""
-    from veltrix.server.wiring.personal_data import erasure_operations
+    from veltrix.services.registration.wiring.personal_data import erasure_operations
 
     operations = erasure_operations(session.foundation, session.features)
     for subject in subjects:

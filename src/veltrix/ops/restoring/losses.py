@@ -8,10 +8,10 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Final
 
 from veltrix.config import Config
+from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem
 from veltrix.ops.restoring.repair import LostPeriod, RestoreReport
 from veltrix.ops.vault_recovery import audit_vault
-from veltrix.schemas.registration_responses import format_timestamp
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession

@@ -14,17 +14,17 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.restores import invoice_range
-from veltrix.encoding.encryption import DecryptionError
-from veltrix.encoding.file_answers import file_name
-from veltrix.encoding.requested_files import files_by_id
-from veltrix.formatting.formats import amount
+from veltrix.formats.encoding.encryption import DecryptionError
+from veltrix.formats.encoding.file_answers import file_name
+from veltrix.formats.encoding.requested_files import files_by_id
+from veltrix.formats.formatting.formats import amount
+from veltrix.foundation.schemas.personal_data import decrypt_registrations
+from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.precautions import event_batches, event_item
 from veltrix.ops.restoring.repair import RestoreReport, Stores
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
-from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_responses import format_timestamp
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession

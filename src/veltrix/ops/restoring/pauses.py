@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Final
 from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.encoding.encryption import DecryptionError
+from veltrix.features.payments.online.unaccounted import UnaccountedKind, UnaccountedState, UnaccountedStore
+from veltrix.features.payments.sales_pauses import possible_events
+from veltrix.formats.encoding.encryption import DecryptionError
+from veltrix.foundation.records.restores import Pause, RestoreStore
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.precautions import event_item, submit
-from veltrix.payments.online.unaccounted import UnaccountedKind, UnaccountedState, UnaccountedStore
-from veltrix.payments.sales_pauses import possible_events
 from veltrix.ports.paging import all_events
-from veltrix.records.restores import Pause, RestoreStore
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession

@@ -13,18 +13,18 @@ import msgspec
 
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
-from veltrix.encoding.encryption import DecryptionError
-from veltrix.formatting.formats import amount
+from veltrix.features.payments.online.accounts import AccountStore
+from veltrix.features.payments.online.records import payment_records
+from veltrix.features.payments.online.takeover import PaymentTakeover
+from veltrix.features.payments.online.unaccounted import Comparison, UnaccountedKind, UnaccountedStore
+from veltrix.features.payments.online.unaccounted_operations import UnaccountedOut, describe
+from veltrix.formats.encoding.encryption import DecryptionError
+from veltrix.formats.formatting.formats import amount
+from veltrix.foundation.records.store import Record
+from veltrix.foundation.web.problems import Problem
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores, printable
-from veltrix.payments.online.accounts import AccountStore
-from veltrix.payments.online.records import payment_records
-from veltrix.payments.online.takeover import PaymentTakeover
-from veltrix.payments.online.unaccounted import Comparison, UnaccountedKind, UnaccountedStore
-from veltrix.payments.online.unaccounted_operations import UnaccountedOut, describe
 from veltrix.ports.errors import PortError
 from veltrix.ports.payment_provider import TooManyRequests
-from veltrix.records.store import Record
-from veltrix.web.problems import Problem
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession

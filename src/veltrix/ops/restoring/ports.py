@@ -14,8 +14,9 @@ from veltrix.adapters.sqlite import JournalFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.notification_ports import open_notification_ports
 from veltrix.app.service_settings import payment_providers_of
-from veltrix.commands.settings import Settings
 from veltrix.config import Config
+from veltrix.foundation.commands.settings import Settings
+from veltrix.foundation.web.meters import NoMeters
 from veltrix.observability.tracing import OFF
 from veltrix.ops import stores
 from veltrix.ops.audit import Step
@@ -26,8 +27,7 @@ from veltrix.ports.log import Log
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
 from veltrix.ports.vault import Vault
-from veltrix.server.wiring.foundation import Externals
-from veltrix.web.meters import NoMeters
+from veltrix.services.registration.wiring.foundation import Externals
 
 
 @asynccontextmanager

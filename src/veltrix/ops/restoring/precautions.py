@@ -5,7 +5,8 @@ If a backup from 10:00 is restored at 12:00, Veltrix knows nothing about these t
 - Invoices and tickets may have been issued. Events therefore start new number ranges, so that no invoice
   number or ticket code is issued twice (`domain/rules/restores.py`).
 - Bank transfers may have arrived. Reservations (holds) are extended, so organizers can record them again.
-- Bank refunds may have been sent, so they need confirmation (`payments/bank/unconfirmed_refunds.py`).
+- Bank refunds may have been sent, so they need confirmation
+  (`features/payments/bank/unconfirmed_refunds.py`).
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Final
 
 from veltrix.adapters.system import SystemEntropy
-from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Command, Envelope, ExtendHold, MarkRestored
 from veltrix.domain.events.event import Event
@@ -26,28 +26,29 @@ from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
 from veltrix.domain.rules.restores import ticket_numbers_to_skip
 from veltrix.domain.rules_versions import Since
-from veltrix.formatting.formats import local_day
-from veltrix.jobs.system_commands import named_command_id
-from veltrix.ops.open_items import OpenItem, ReadOnlyStores, printable
-from veltrix.payments.bank.refund_file_records import RefundFileStore
-from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
-from veltrix.payments.bank.unmatched_payments import (
+from veltrix.features.payments.bank.refund_file_records import RefundFileStore
+from veltrix.features.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
+from veltrix.features.payments.bank.unmatched_payments import (
     Reason,
     UnmatchedPayment,
     UnmatchedPaymentStore,
     deduplicate_by_payment,
 )
+from veltrix.formats.formatting.formats import local_day
+from veltrix.foundation.commands.gateway import DecidedCommand
+from veltrix.foundation.jobs.system_commands import named_command_id
+from veltrix.foundation.records.restores import Restore, RestoreStore
+from veltrix.foundation.records.store import Record
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.ops.open_items import OpenItem, ReadOnlyStores, printable
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.paging import event_pages, registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
-from veltrix.records.restores import Restore, RestoreStore
-from veltrix.records.store import Record
-from veltrix.schemas.registration_responses import format_timestamp
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
-    from veltrix.server.wiring.foundation import Foundation
+    from veltrix.services.registration.wiring.foundation import Foundation
 
 _BATCH_SIZE: Final = 50
 # The advice that is printed with each kind of unresolved problem (`OpenItem`).

@@ -19,7 +19,7 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain.events.event import VatHistory
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.rules_versions import Since
-from veltrix.encoding.wire import decode_fact, encode_fact
+from veltrix.formats.encoding.wire import decode_fact, encode_fact
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.audit import AuditReport, Step, audit
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
@@ -35,9 +35,9 @@ from veltrix.ports.paging import fact_pages, rows_of
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.processing.batch import Poisoned
-from veltrix.processing.erasures import erased_keys
-from veltrix.processing.service import ProcessingService
+from veltrix.services.processing.batch import Poisoned
+from veltrix.services.processing.erasures import erased_keys
+from veltrix.services.processing.service import ProcessingService
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession

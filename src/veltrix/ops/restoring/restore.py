@@ -73,7 +73,7 @@ from veltrix.ops.vault_recovery import replace_hash_keys
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, LogIdentity
 from veltrix.ports.notification.notices import Notices
-from veltrix.processing.erasures import undecided_erasures
+from veltrix.services.processing.erasures import undecided_erasures
 
 CLIENT_NAME: Final = "veltrix-restore"
 

@@ -10,11 +10,11 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
-from veltrix.commands.settings import Settings
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.foundation.commands.settings import Settings
 from veltrix.ops.audit import Step
-from veltrix.server.wiring.features import Features
-from veltrix.server.wiring.foundation import Externals, Foundation
+from veltrix.services.registration.wiring.features import Features
+from veltrix.services.registration.wiring.foundation import Externals, Foundation
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from veltrix.encoding.encryption import DecryptionError
+from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring import precautions
 from veltrix.ops.restoring.bookings import recover_bookings

@@ -1,6 +1,6 @@
 """The interfaces for delivering rendered mails and webhooks, and the result of a delivery attempt.
 
-A notice is one mail or webhook to one recipient. `notification/channels.py` uses these transports.
+A notice is one mail or webhook to one recipient. `services/notification/channels.py` uses these transports.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ class SendOutcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The result of one delivery attempt, from which `notification/retry.py` decides whether to retry."""
+    """The result of one delivery attempt, from which `services/notification/retry.py` decides whether to
+    retry."""
 
     sent: SendOutcome
     detail: str = ""
@@ -51,7 +52,7 @@ class Attempt:
     ambiguous: bool = False
     """Whether the refusal may concern the whole account.
 
-    The other fields apply only if `notification/blame.py` attributes it to this message.
+    The other fields apply only if `services/notification/blame.py` attributes it to this message.
     """
 
 

@@ -294,7 +294,7 @@ class Notices(Protocol):
         `allowed` (None means no limits). A disabled or blocked target gets nothing, and a single probe is
         allowed once its circuit breaker has been open long enough. A skipped notice uses no attempt. A notice
         whose lease expired is recorded as unknown, and then claimed again or held. A notice past its
-        `expires_ms` becomes expired. `notification/retry.py` handles all other outcomes.
+        `expires_ms` becomes expired. `services/notification/retry.py` handles all other outcomes.
 
         Mails of the same thread, or of the same registration and recipient, are ordered by `created_ms` and
         then by insertion. A mail waits for an earlier mail that is in flight, or that is due within

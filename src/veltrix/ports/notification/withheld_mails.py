@@ -1,5 +1,5 @@
 """Lets the notification service look up mails that were withheld by the per-recipient limit
-(`commands/mail_limit.py`).
+(`foundation/commands/mail_limit.py`).
 """
 
 from __future__ import annotations

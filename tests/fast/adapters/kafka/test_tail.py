@@ -15,7 +15,7 @@ from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaSettings, published_facts
 from veltrix.adapters.kafka.published_facts import LastFactFinder
 from veltrix.domain.facts import FactKind
-from veltrix.encoding.wire import encode_fact
+from veltrix.formats.encoding.wire import encode_fact
 from veltrix.ports.errors import Unavailable
 
 FACT = FACTS[FactKind.PERSON_ERASED]

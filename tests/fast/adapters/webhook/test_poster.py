@@ -22,12 +22,12 @@ from standardwebhooks import WebhookAsymmetric
 from tests.support.notification.harness import SeededRandomBytes
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.receiver import SECRET, aborting_server, running_receiver
+from veltrix.adapters.outbound.addresses import AddressPolicy
+from veltrix.adapters.outbound.exchange import ClientResponse, HttpConnection
+from veltrix.adapters.outbound.guard import Guard
 from veltrix.adapters.webhook import HostResolver, WebhookDestinations, WebhookPoster
 from veltrix.domain import limits
-from veltrix.messaging.webhook_endpoints import new_secret, verification_key
-from veltrix.outbound.addresses import AddressPolicy
-from veltrix.outbound.exchange import ClientResponse, HttpConnection
-from veltrix.outbound.guard import Guard
+from veltrix.features.messaging.webhook_endpoints import new_secret, verification_key
 from veltrix.ports.notification.channel import SendOutcome, WebhookPost
 from veltrix.ports.notification.settings import Scheme
 

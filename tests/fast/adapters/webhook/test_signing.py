@@ -20,7 +20,7 @@ from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationErro
 
 from tests.support.notification.harness import SeededRandomBytes
 from veltrix.adapters.webhook.signing import BadSecret, signatures
-from veltrix.messaging.webhook_endpoints import new_secret, scheme_of, verification_key
+from veltrix.features.messaging.webhook_endpoints import new_secret, scheme_of, verification_key
 from veltrix.ports.notification.settings import Scheme
 
 WEBHOOK_ID = "ntc_00112233445566778899aabbccddeeff"

@@ -12,7 +12,7 @@ from tests.support.domain.partition import event_spec
 from veltrix.adapters.sql.event_selection import EventSelection
 from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.adapters.sqlite.layout import layout
-from veltrix.encoding.wire import encode_spec
+from veltrix.formats.encoding.wire import encode_spec
 from veltrix.ports.event_query import FINISHED, UPCOMING, EventOrder, EventQuery, EventTrait
 
 

@@ -61,7 +61,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invoice
 from veltrix.domain.statement import statement_of
-from veltrix.invoices.content import title_of
+from veltrix.features.invoices.content import title_of
 
 # A placeholder for the encrypted personal data that commands carry.
 ENCRYPTED_PAYLOAD = dummy_payload("cmd_" + "7" * 32)

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.seats.writing import write_hall
-from veltrix.formatting.seat_labels import reserved_seats_label
+from veltrix.formats.formatting.seat_labels import reserved_seats_label
 
 # Three tables with eight seats each.
 GALA = parse_hall("#1-3: 1-8")

@@ -11,9 +11,9 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
+from veltrix.foundation.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.lab.invariants.ledger import PartitionRecords
 from veltrix.lab.simulator.checks import lost_acknowledgements
 from veltrix.lab.simulator.exchanges import Exchange, arrivals_by_partition

@@ -11,6 +11,7 @@ from itertools import islice
 import pytest
 
 from tests.support.simulator.operations import SIMULATED_OPERATIONS, api_router
+from veltrix.foundation.web.meters import NoMeters
 from veltrix.lab.simulator import errands
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.explore import (
@@ -22,7 +23,6 @@ from veltrix.lab.simulator.explore import (
     seeds_with,
 )
 from veltrix.lab.simulator.plans import Plan, PlannedWorkload
-from veltrix.web.meters import NoMeters
 
 pytestmark = pytest.mark.extended
 
@@ -56,7 +56,8 @@ def test_every_step_succeeds_without_faults(monkeypatch):
 def test_operation_that_takes_effect_twice_is_reported(monkeypatch):
     """The injected bug drops the Idempotency-Key header."""
     monkeypatch.setattr(
-        "veltrix.web.requests.HttpRequest.idempotency_key", idempotency_key_except_for_added_tickets
+        "veltrix.foundation.web.requests.HttpRequest.idempotency_key",
+        idempotency_key_except_for_added_tickets,
     )
     _, complaints = run_errands_without_faults(monkeypatch, ["added_guest"])
     assert complaints == ["errand added_guest took effect twice: registration.seats is 3, not 2"]

@@ -13,7 +13,7 @@ import pytest
 from tests.support.wire.examples import ENVELOPES
 from veltrix.adapters.sqlite import SqliteLog
 from veltrix.domain.commands import ErasePerson
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.ops.restoring.later_erasures import later_erasures
 from veltrix.ports.errors import Mismatch
 

@@ -34,14 +34,14 @@ from veltrix.domain.decider import NEWEST_RULES, RULES
 from veltrix.domain.events.event import Holds, Waitlist
 from veltrix.domain.identifiers import EVENT, command_id, entity_id
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.records import skip_record
 from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import Record
-from veltrix.processing.processor import Processor
-from veltrix.processing.relay import Relay
+from veltrix.services.processing.processor import Processor
+from veltrix.services.processing.relay import Relay
 
 REAL_LEDGERS = [name for name in LEDGERS if name != "simulated"]
 NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability

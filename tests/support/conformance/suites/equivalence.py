@@ -30,8 +30,8 @@ from veltrix.domain.state import PartitionState, RequiredKeys, collect_needs
 from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.log import LogRecord
 from veltrix.ports.queries import Filter
-from veltrix.processing.batch import decide_batch, forget_touched, read_entries
-from veltrix.processing.loading import load_state
+from veltrix.services.processing.batch import decide_batch, forget_touched, read_entries
+from veltrix.services.processing.loading import load_state
 
 OTHER_LEDGERS = [name for name in LEDGERS if name not in ("memory", "simulated")]  # both store rows in memory
 NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability

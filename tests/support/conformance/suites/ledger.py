@@ -77,7 +77,7 @@ from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatu
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.state import Person, RequiredKeys
-from veltrix.encoding.wire import PENDING_DRAW
+from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.event_query import EventOrder, EventQuery

@@ -20,13 +20,13 @@ from tests.support.notification.harness import NotificationComponents, Notificat
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
-from veltrix.encoding.encryption import encrypt_secret
-from veltrix.notification.stores import NotificationStores
+from veltrix.formats.encoding.encryption import encrypt_secret
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import OPEN, Delivery, NoticeFilter, NoticeStatus, PlannedNotices
 from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, SigningSecret
+from veltrix.services.notification.stores import NotificationStores
 
 KEY = b"s" * 32
 LEASE_MS = 60_000

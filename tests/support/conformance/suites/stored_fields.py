@@ -24,7 +24,7 @@ from veltrix.domain.mail.budget import Usage
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import RequiredKeys
-from veltrix.encoding.wire import decode_command, encode_command
+from veltrix.formats.encoding.wire import decode_command, encode_command
 from veltrix.ports.access import ApiKey
 from veltrix.ports.documents import Document, Selection
 from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter

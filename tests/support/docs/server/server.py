@@ -17,7 +17,7 @@ from tests.support.conformance.certificates import Authority
 from tests.support.docs.server.commands import commands
 from tests.support.docs.server.debian import HERE, debian, install
 from tests.support.programs import installed, program
-from veltrix.ops.server_setup.plan import PACKAGES
+from veltrix.ops.setup.server.plan import PACKAGES
 
 URL = "https://tickets.example.org"
 LOCAL_MAIL = "--smtp-host 127.0.0.1 --smtp-user me --set smtp.port=2525 --set smtp.security=none"

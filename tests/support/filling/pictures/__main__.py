@@ -25,8 +25,8 @@ from tests.support.filling.served import FULL_SCOPES, URL, config_of, moved_cloc
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.planning import CALIBRATION
 from tests.support.serving import served_app
+from veltrix.foundation.planning.store import save_calibration
 from veltrix.ops.stores import documents
-from veltrix.planning.store import save_calibration
 
 QUALITIES = (90, 80, 70, 55, 40)
 """The WebP qualities to try, best first."""

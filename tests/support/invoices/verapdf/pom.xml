@@ -1,4 +1,4 @@
-<!-- veraPDF, for tests/system/invoices/test_pdfa.py. -->
+<!-- veraPDF, for tests/system/features/invoices/test_pdfa.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>veltrix</groupId><artifactId>verapdf</artifactId><version>1</version><packaging>pom</packaging>

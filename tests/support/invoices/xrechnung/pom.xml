@@ -1,4 +1,4 @@
-<!-- KoSIT's rules of XRechnung, compiled, for tests/system/invoices/test_xrechnung.py. -->
+<!-- KoSIT's rules of XRechnung, compiled, for tests/system/features/invoices/test_xrechnung.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>veltrix</groupId><artifactId>xrechnung</artifactId><version>1</version><packaging>pom</packaging>

@@ -104,7 +104,7 @@ MUTANTS = (
         Patch(_DAY_REFUNDS, "not has_day_refund(registration, day) and bought_ms", "bought_ms"),
         Patch(_DAY_REFUNDS, "[day for day in bought if not has_day_refund(registration, day)]", "bought"),
         Patch(
-            "veltrix.organizers.bulk.day_operations",
+            "veltrix.features.organizers.bulk.day_operations",
             "        await self._system_commands.submit_all(cached_event, commands)\n",
             "        submit = self._system_commands.submit_named\n"
             "        for command in commands:\n"
@@ -124,7 +124,7 @@ MUTANTS = (
         _REFUND,
         "never reduced",
         Patch(
-            "veltrix.organizers.bulk.day_operations",
+            "veltrix.features.organizers.bulk.day_operations",
             "Filter(context.event, ACTIVE)",
             'Filter(context.event, ACTIVE - {"waitlisted"})',
         ),
@@ -180,16 +180,16 @@ MUTANTS = (
         "only holders of a valid ticket can join",
         "has the link to join",
         Patch(
-            "veltrix.formatting.venues",
+            "veltrix.formats.formatting.venues",
             "registration.status is not RegistrationStatus.CONFIRMED",
             "registration.status not in (RegistrationStatus.CONFIRMED, RegistrationStatus.HELD)",
         ),
         Patch(
-            "veltrix.notification.mail.prepared_template",
+            "veltrix.services.notification.mail.prepared_template",
             "variant.holder if holds_ticket and layout.method != CANCEL else NO_HOLDER",
             "variant.holder",
         ),
-        Patch("veltrix.notification.mail.prepared_template", "if offers_link else", "if True else"),
+        Patch("veltrix.services.notification.mail.prepared_template", "if offers_link else", "if True else"),
     ),
     _mutant(
         "unpaid seats without a limit",

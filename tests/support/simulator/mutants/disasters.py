@@ -7,9 +7,9 @@ source text. A simulation of the `disaster` must then report an error that match
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 
-_RUNNER = "veltrix.jobs.runner"
-_VISITS = "veltrix.series.passes.visits"
-_ACTIONS = "veltrix.series.bookings.booking_actions"
+_RUNNER = "veltrix.foundation.jobs.runner"
+_VISITS = "veltrix.features.series.passes.visits"
+_ACTIONS = "veltrix.features.series.bookings.booking_actions"
 
 
 def _mutant(name: str, *patches: Patch, breaks: str, disaster: str, complaint: str) -> Mutant:
@@ -58,7 +58,7 @@ MUTANTS = (
     ),
     _mutant(
         "retries do not back off",
-        Patch("veltrix.jobs.due_work", "2.0 ** min(failures - 1, _DOUBLINGS_MAX)", "1"),
+        Patch("veltrix.foundation.jobs.due_work", "2.0 ** min(failures - 1, _DOUBLINGS_MAX)", "1"),
         breaks="an outage causes a bounded load",
         disaster="provider_outage",
         complaint="no backoff",
@@ -66,7 +66,7 @@ MUTANTS = (
     _mutant(
         "a checkout is closed without the provider",
         Patch(
-            "veltrix.payments.online.lifecycle",
+            "veltrix.features.payments.online.lifecycle",
             "ask = provider.close if must_close else provider.look",
             "if must_close: return await self._close(record)\n            ask = provider.look",
         ),
@@ -89,7 +89,7 @@ MUTANTS = (
     _mutant(
         "bank refunds need no confirmation after a restore",
         Patch(
-            "veltrix.payments.bank.unconfirmed_refunds",
+            "veltrix.features.payments.bank.unconfirmed_refunds",
             "if line.owed_minor and _arrived_before(line, occurrence, restore)",
             "if False",
         ),
@@ -101,7 +101,7 @@ MUTANTS = (
         "refunds since the backup are not taken over",
         # The payment provider then has less money than the accounts show: a negative difference.
         Patch(
-            "veltrix.payments.online.refund_takeover",
+            "veltrix.features.payments.online.refund_takeover",
             "        for remote in provider_refunds:\n",
             "        for remote in ():\n",
         ),
@@ -113,7 +113,7 @@ MUTANTS = (
         "payments since the backup are not looked for",
         # The payment provider then has more money than the accounts show: a positive difference.
         Patch(
-            "veltrix.payments.online.takeover",
+            "veltrix.features.payments.online.takeover",
             "await self._import_unknown_payment(\n"
             "                    organizer, account, provider_payment, is_late=comparison.is_complete\n"
             "                )",
@@ -149,7 +149,7 @@ MUTANTS = (
         "a visit that had to wait is refused for good",
         # A visit is booked with a multi-visit pass. `FENCED` means that Veltrix itself stopped the attempt.
         Patch(_VISITS, "if record is None or record.value.refusal != FENCED:", "if True:"),
-        Patch("veltrix.series.passes.operations", "if visit.value.refusal == FENCED:", "if False:"),
+        Patch("veltrix.features.series.passes.operations", "if visit.value.refusal == FENCED:", "if False:"),
         Patch(
             _VISITS, "if envelope is None:", "if self._clock.now_ms() > record.document.created_ms + 60_000:"
         ),

@@ -59,7 +59,7 @@ MUTANTS = (
         _ORDER,
         "the signature is not that of round",
         Patch(
-            "veltrix.events.draw_worker",
+            "veltrix.features.events.draw_worker",
             "self._beacon.signature(draw.awaited_round)",
             "self._beacon.signature(draw.awaited_round - 1)",
         ),

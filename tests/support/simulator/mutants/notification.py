@@ -9,11 +9,11 @@ failures to inject, in whose names the relay is the mail server. `seeds` limits 
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 
-_DISPATCHER = "veltrix.notification.dispatcher"
-_PLANNER = "veltrix.notification.planner"
+_DISPATCHER = "veltrix.services.notification.dispatcher"
+_PLANNER = "veltrix.services.notification.planner"
 _NOTICES = "veltrix.adapters.memory.notices"
 _ROWS = "veltrix.adapters.memory.notice_rows"
-_CLOCK = "veltrix.notification.shared_clock"
+_CLOCK = "veltrix.services.notification.shared_clock"
 _SKIP_POSITION_CHECK = Patch(
     _NOTICES,
     '        if position != after_seq:\n            raise Fenced(f"the inbox of partition',
@@ -149,14 +149,14 @@ MUTANTS = (
     Mutant(
         "a quota blamed on the recipient",
         "when the account is at fault, its mails wait",
-        (Patch("veltrix.notification.blame", "if attempt.ambiguous:", "if False:"),),
+        (Patch("veltrix.services.notification.blame", "if attempt.ambiguous:", "if False:"),),
         features=("quotas",),
         complaint="given up for a fault of the account",
     ),
     Mutant(
         "a bounce leaves its mail accepted",
         "a mail that came back is shown as undelivered",
-        (Patch("veltrix.messaging.bounces", "if report.has_failed:", "if False:"),),
+        (Patch("veltrix.features.messaging.bounces", "if report.has_failed:", "if False:"),),
         features=("quotas",),
         complaint="came back, and is shown as accepted",
     ),

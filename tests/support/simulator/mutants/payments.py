@@ -7,7 +7,7 @@ and `faults` the injected failures.
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
-_PAYMENTS = "veltrix.payments.online.lifecycle"
+_PAYMENTS = "veltrix.features.payments.online.lifecycle"
 
 MUTANTS = (
     # A payment for a registration that is no longer active is not refunded.
@@ -16,7 +16,7 @@ MUTANTS = (
         breaks="nobody pays without a ticket or their money back",
         patches=(
             Patch(
-                "veltrix.payments.online.refunds",
+                "veltrix.features.payments.online.refunds",
                 "        return +owed\n",
                 "        return Counter()\n",
             ),
@@ -37,7 +37,7 @@ MUTANTS = (
                 "\n        if status.state is not ProviderPaymentState.CLOSED:\n",
             ),
             Patch(
-                "veltrix.payments.online.purchases",
+                "veltrix.features.payments.online.purchases",
                 "                amount_minor = paid_minor - sum(shares_minor.values()) + amount_minor\n",
                 "                amount_minor = record.value.amount_minor\n",
             ),
@@ -51,7 +51,7 @@ MUTANTS = (
         breaks="people get back what was promised",
         patches=(
             Patch(
-                "veltrix.payments.online.refunds",
+                "veltrix.features.payments.online.refunds",
                 "if counts[registration_id] < limits.REFUNDS_MAX]",
                 "if _reason_for(shares[registration_id].registration) is not RefundReason.GIVEN_BACK]",
             ),
@@ -79,7 +79,7 @@ MUTANTS = (
         breaks="invoices less credit notes equal the charges",
         patches=(
             Patch(
-                "veltrix.invoices.reconciler",
+                "veltrix.features.invoices.reconciler",
                 "        if not _needs_work(bill):\n",
                 "        if bill.documents or not _needs_work(bill):\n",
             ),
@@ -92,7 +92,7 @@ MUTANTS = (
         breaks="a paid order gets the invoice that was requested",
         patches=(
             Patch(
-                "veltrix.invoices.reconciler",
+                "veltrix.features.invoices.reconciler",
                 "elif invoice_request is not UNSET and bill.is_requested_invoice_due():",
                 "elif False:",
             ),
@@ -106,7 +106,7 @@ MUTANTS = (
         breaks="no money stays in transit",
         patches=(
             Patch(
-                "veltrix.series.rebooking.job",
+                "veltrix.features.series.rebooking.job",
                 "        return await self._join(context, progress.departure, new)\n",
                 "        return None\n",
             ),
@@ -120,7 +120,7 @@ MUTANTS = (
         breaks="a card pays only for seats",
         patches=(
             Patch(
-                "veltrix.series.passes.visits",
+                "veltrix.features.series.passes.visits",
                 "ReturnVisit(visit_pass.id, record.id)",
                 'ReturnVisit(visit_pass.id, "vis_none")',
             ),

@@ -11,10 +11,10 @@ can afford. An `equivalent` mutant is harmless for the stated reason, and must p
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
-_PROCESSOR = "veltrix.processing.processor"
-_RELAY = "veltrix.processing.relay"
-_BATCH = "veltrix.processing.batch"
-_TICKER = "veltrix.processing.ticker"
+_PROCESSOR = "veltrix.services.processing.processor"
+_RELAY = "veltrix.services.processing.relay"
+_BATCH = "veltrix.services.processing.batch"
+_TICKER = "veltrix.services.processing.ticker"
 _COMMIT_SOURCE = "        await self.ledger.commit(outcome.changes)\n"
 _NEW_STATE_SOURCE = """        self.state = PartitionState(
             self.partition,
@@ -203,10 +203,10 @@ MUTANTS = (
         name="a correction's key is taken for abandoned",
         breaks="what was not erased can be decrypted",
         patches=(
-            Patch("veltrix.processing.key_ownership", "        if key_id not in in_use\n", ""),
+            Patch("veltrix.services.processing.key_ownership", "        if key_id not in in_use\n", ""),
             # The race that refuses a correction is rare, so each one loses it.
             Patch(
-                "veltrix.invoices.reconciler",
+                "veltrix.features.invoices.reconciler",
                 '{versions}",\n            bill.registration.version',
                 '{versions}", bill.registration.version + 1',
             ),

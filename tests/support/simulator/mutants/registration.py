@@ -9,10 +9,10 @@ than the test suite can afford.
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
-_GATEWAY = "veltrix.commands.gateway"
-_ERASURES = "veltrix.organizers.privacy.erasures"
-_PAYLOADS = "veltrix.organizers.privacy.stored_payloads"
-_SUBMITTER = "veltrix.commands.submitter"
+_GATEWAY = "veltrix.foundation.commands.gateway"
+_ERASURES = "veltrix.features.organizers.privacy.erasures"
+_PAYLOADS = "veltrix.features.organizers.privacy.stored_payloads"
+_SUBMITTER = "veltrix.foundation.commands.submitter"
 
 MUTANTS = (
     Mutant(
@@ -61,7 +61,7 @@ MUTANTS = (
                 "            raise\n",
             ),
             Patch(
-                "veltrix.registrations.register",
+                "veltrix.features.registrations.register",
                 "        self._submitter.gateway.admit(\n"
                 "            cached_event.partition, event_id, newcomer=True\n"
                 "        )",
@@ -92,7 +92,7 @@ MUTANTS = (
         "same request twice, same answer, no second effect",
         (
             Patch(
-                "veltrix.door.checkin",
+                "veltrix.features.door.checkin",
                 'event.id, "scan", body.scan_id))',
                 'event.id, "scan", body.scan_id, str(self._submitter._clock.now_ms())))',
             ),
@@ -105,7 +105,7 @@ MUTANTS = (
         "seats left are said with the offset that they are as of",
         (
             Patch(
-                "veltrix.schemas.events",
+                "veltrix.foundation.schemas.events",
                 "        AsOf(view.partition, view.next_offset),\n",
                 "        AsOf(view.partition, max(0, view.next_offset - 1)),\n",
             ),

@@ -28,10 +28,10 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.ledger import PartitionHead
-from veltrix.processing.service import ProcessingService
+from veltrix.services.processing.service import ProcessingService
 
 
 class ProgressMetrics(NullMetrics):

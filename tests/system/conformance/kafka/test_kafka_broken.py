@@ -36,8 +36,8 @@ from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability.metrics import Metrics
-from veltrix.ops.cluster_files.kafka import KafkaNode
-from veltrix.ops.cluster_files.kafka import properties as kafka_properties
+from veltrix.ops.setup.cluster_files.kafka import KafkaNode
+from veltrix.ops.setup.cluster_files.kafka import properties as kafka_properties
 from veltrix.ports.client_statistics import ClientFigures
 from veltrix.ports.errors import OutcomeUnknown, PortError, Unavailable
 from veltrix.ports.log import Appended, Record

@@ -14,7 +14,7 @@ from tests.support.engines import directory_for, free_port, running
 from veltrix.adapters.postgres import Postgres, PostgresSettings
 from veltrix.lab.cluster.postgres import init_command, start_command
 from veltrix.lab.cluster.tools import Account, Tools, unprivileged_account
-from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER, PostgresNode
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 

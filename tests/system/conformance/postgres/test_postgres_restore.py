@@ -18,7 +18,7 @@ from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings
 from veltrix.adapters.postgres.roles import OWNER, PROCESSING, ROLES
 from veltrix.adapters.postgres.schema import examine_schema
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
 from veltrix.ports.ledger import Term
 
 IS_VAULT_BY_DATABASE = {"veltrix": False, "veltrix_vault": True}

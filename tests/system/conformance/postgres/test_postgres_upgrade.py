@@ -26,7 +26,7 @@ from veltrix.adapters.postgres.roles import AUDIT, OWNER, REGISTRATION
 from veltrix.adapters.postgres.schema import examine_schema
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.encoding.wire import encode_spec
+from veltrix.formats.encoding.wire import encode_spec
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.queries import Filter

@@ -42,8 +42,8 @@ from veltrix.app.saved_settings import SavedSettings
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, ErasePerson, OpenEvent, Register
 from veltrix.domain.identifiers import command_id, first_offset
 from veltrix.domain.orders.registration import EncryptedPayload
-from veltrix.encoding.encryption import Person, encrypt_person
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.encryption import Person, encrypt_person
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.lab.cluster import etcd as etcd_engine
 from veltrix.lab.cluster.tools import Tools
 from veltrix.observability.metrics import NullMetrics
@@ -52,7 +52,7 @@ from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, Record
 from veltrix.ports.notification.notices import Notice, PlannedNotices
 from veltrix.ports.settings import SettingsDocument
-from veltrix.processing.service import ProcessingService
+from veltrix.services.processing.service import ProcessingService
 
 
 def _ignore_progress(title: str, done: int, total: int) -> None:

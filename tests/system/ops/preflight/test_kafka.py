@@ -21,9 +21,9 @@ from veltrix.adapters.kafka.topics import Admin, wanted_settings
 from veltrix.app.engines import kafka_settings
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing
-from veltrix.ops.cluster_files.kafka import KafkaNode
-from veltrix.ops.cluster_files.kafka import properties as kafka_properties
 from veltrix.ops.preflight.kafka import judge_kafka
+from veltrix.ops.setup.cluster_files.kafka import KafkaNode
+from veltrix.ops.setup.cluster_files.kafka import properties as kafka_properties
 
 INSPECT_TIMEOUT_S = 10.0
 SINGLE_BROKER_FINDINGS = {"kafka_brokers", "min_insync_default", "replication"}

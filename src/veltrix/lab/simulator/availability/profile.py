@@ -9,7 +9,7 @@ from typing import Annotated, Final
 
 import msgspec
 
-from veltrix.manual import MANUAL
+from veltrix.formats.manual import MANUAL
 
 _PROFILES_DIRECTORY: Final = Path(__file__).parent
 FAILURES_MAX: Final = 100

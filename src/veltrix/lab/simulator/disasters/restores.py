@@ -13,9 +13,9 @@ from contextlib import AbstractAsyncContextManager
 from copy import deepcopy
 from typing import Any, Final
 
-from veltrix.commands.settings import Settings
 from veltrix.domain.facts import NumberedFact
-from veltrix.encoding.wire import encode_fact
+from veltrix.formats.encoding.wire import encode_fact
+from veltrix.foundation.commands.settings import Settings
 from veltrix.lab.invariants.restores import (
     doubled_bank_refunds,
     reused_invoice_numbers,

@@ -9,7 +9,9 @@ import asyncio
 from collections.abc import Container, Sequence
 from typing import Final, Protocol
 
-from veltrix.jobs.runner import KIND, Job
+from veltrix.foundation.jobs.runner import KIND, Job
+from veltrix.foundation.records.store import RecordStore
+from veltrix.foundation.web.authentication import new_api_key
 from veltrix.lab.invariants.work import misrecorded_transfers, partial_bookings, unfinished_jobs
 from veltrix.lab.simulator import checks
 from veltrix.lab.simulator.chance import RandomStreams
@@ -25,8 +27,6 @@ from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.lab.simulator.plans import Plan, PlannedNemesis, Visit
 from veltrix.lab.simulator.shop import Shop
 from veltrix.ports.access import Scope
-from veltrix.records.store import RecordStore
-from veltrix.web.authentication import new_api_key
 
 DISASTERS: Final = (*OUTAGES, *RESTORES)
 DISASTER_MAX_S: Final = 86_400.0

@@ -9,7 +9,7 @@ from typing import Final
 
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import command_id
-from veltrix.encoding.wire import encode_command
+from veltrix.formats.encoding.wire import encode_command
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Host
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S
 from veltrix.lab.simulator.engines import SimLog

@@ -1,0 +1,107 @@
+"""Reports the box office's takings and open reservations: GET /v1/events/{event}/door-summary.
+
+The totals come from the accounting journal, in which a `Charge` records an amount billed for a ticket and an
+`Entry` a movement of money. Their `seat` fields are ticket numbers, and `category` is a ticket type.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from veltrix.domain import limits
+from veltrix.domain.accounts.account import DOOR_SOURCES
+from veltrix.domain.accounts.journal import CASH_SIGNS, Charge, Entry
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
+from veltrix.features.door.sale_schemas import DoorReceipt, DoorSummaryOut, DoorTotal
+from veltrix.features.door.ticket_list import DoorTicket, DoorTicketReader
+from veltrix.features.journal.journal import Journal
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.web.authentication import has_scope
+from veltrix.foundation.web.operations import ORGANIZER, Operation
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.journal import JournalRow, RowFilter
+from veltrix.ports.queries import Filter, Queries
+
+_Movements = list[tuple[JournalRow, Entry]]
+
+
+class DoorSummaryOperations:
+    def __init__(self, queries: Queries, journal: Journal, tickets: DoorTicketReader) -> None:
+        self._queries = queries
+        self._journal = journal
+        self._tickets = tickets
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/door-summary",
+        "getDoorSummary",
+        "Sum up the box office",
+        ORGANIZER,
+        "Has the caller's own cash and card payments; with the scope `read`, those of all devices.",
+        scope=Scope.DOOR,
+        returns="The summary",
+        problems=("unknown_event",),
+    )
+    async def read(self, key: ApiKey, event: Event) -> DoorSummaryOut:
+        # Bring the journal up to date, so that the totals include the latest sales.
+        await self._journal.catch_up()
+        addons_and_donations = {
+            ticket_type.key for ticket_type in event.spec.categories if not ticket_type.is_for_people
+        }
+        sees_all_devices = has_scope(key, Scope.READ)
+        ticket_numbers = set[int]()
+        movements: _Movements = []
+        async for journal_row in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
+            row = journal_row.row
+            if isinstance(row, Charge):
+                if row.category not in addons_and_donations:
+                    ticket_numbers.add(row.seat)
+            elif (
+                row.kind in CASH_SIGNS
+                and row.source in DOOR_SOURCES
+                and (sees_all_devices or journal_row.device == key.id)
+            ):
+                movements.append((journal_row, row))
+        totals = list(_totals(movements, ticket_numbers))
+        return DoorSummaryOut(totals, _last_sales(movements), await self._reserved(event))
+
+    async def _reserved(self, event: Event) -> list[DoorTicket]:
+        """Return the tickets of confirmed registrations that are still unpaid and not checked in."""
+        confirmed, due = frozenset({RegistrationStatus.CONFIRMED}), frozenset({PaymentState.DUE})
+        row_filter = Filter(event.id, confirmed, payments=due, checked_in=False)
+        # The cursor -1 starts at the first registration.
+        registrations = await self._queries.registrations(row_filter, -1, limits.DOOR_RESERVATIONS_SHOWN)
+        parties = await self._tickets.tickets_of(registrations)
+        return [ticket for party in parties for ticket in party if ticket.code]
+
+
+def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTotal]:
+    groups = defaultdict[tuple[str, ...], _Movements](list)
+    for journal_row, entry in movements:
+        groups[journal_row.device, entry.day, journal_row.currency, entry.source, entry.kind].append(
+            (journal_row, entry)
+        )
+    for group in groups.values():
+        first_row = group[0][0]
+        entries = [entry for _, entry in group]
+        day, source, kind = entries[0].day, entries[0].source, entries[0].kind
+        yield DoorTotal(
+            *(first_row.device, day, first_row.currency, source, kind, format_timestamp(first_row.at_ms)),
+            orders=len({entry.order for entry in entries}),
+            tickets=len(ticket_numbers & {entry.to_seat or entry.from_seat for entry in entries}),
+            amount_minor=CASH_SIGNS[kind] * sum(entry.amount_minor for entry in entries),
+        )
+
+
+def _last_sales(movements: _Movements) -> list[DoorReceipt]:
+    sales: dict[str, DoorReceipt] = {}
+    for journal_row, entry in movements:
+        receipt = DoorReceipt(
+            journal_row.registration, format_timestamp(journal_row.at_ms), journal_row.currency
+        )
+        sales.setdefault(journal_row.registration, receipt).amount_minor += (
+            CASH_SIGNS[entry.kind] * entry.amount_minor
+        )
+    return [sale for sale in reversed(sales.values()) if sale.amount_minor > 0][: limits.DOOR_SALES_SHOWN]

@@ -1,0 +1,196 @@
+"""Detects rows of an import that are already registered, so that importing a file again adds nobody twice.
+
+Each registration matches at most one row. If a file lists Ann twice with a regular ticket and she already has
+one such registration, the first row is a duplicate and the second is imported.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor
+from veltrix.domain.identifiers import REGISTRATION
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.outcomes import Outcome
+from veltrix.formats.formatting.name_matching import name_key
+from veltrix.foundation.commands.event_cache import CachedEvent
+from veltrix.foundation.commands.gateway import CommandGateway
+from veltrix.foundation.schemas.personal_data import decrypt_payloads
+from veltrix.foundation.spreadsheets.reader_protocol import ORDER_KEY
+from veltrix.foundation.web.problems import Problem
+from veltrix.ports.paging import history_of
+from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
+
+_POLL_S: Final = 0.05
+_REGISTER: Final = "register"
+
+
+@dataclass(frozen=True, slots=True)
+class RowIdentity:
+    """The values by which an import row is compared with existing registrations."""
+
+    person: str
+    """The keyed hash of the e-mail address."""
+    name: str
+    """The normalized name."""
+    ticket_types: tuple[str, ...]
+    """The sorted ticket type keys."""
+    command: str
+    """The id of the command that registers this row. It stays the same when the import is retried."""
+    order: str = ""
+    """The order number in the ticketing product that exported the file, if any."""
+
+
+@dataclass(slots=True)
+class _ExistingRegistration:
+    command: str
+    """The id of the command that created the registration; empty if the other fields are current too."""
+    name: str | None
+    """The normalized name, or None if the person was erased."""
+    ticket_types: tuple[str, ...]
+    registration: Registration
+    """The current state. The other fields describe the registration as it was created."""
+    order: str
+    """The order number in another ticketing product, if the registration was imported from there."""
+
+
+def _has_same_tickets(row: RowIdentity, existing: _ExistingRegistration) -> bool:
+    return existing.ticket_types == row.ticket_types and existing.name in (row.name, None)
+
+
+def _is_same_order(row: RowIdentity, existing: _ExistingRegistration) -> bool:
+    return bool(row.order) and row.order == existing.order
+
+
+class DuplicateFinder:
+    """Compares rows with the event's registrations, as they were when created and as they are now.
+
+    A row matches a registration with the same address, name and tickets. So two people may share an address,
+    a person may get another ticket later, and two equal rows are two registrations. Failing that, a row
+    matches the same order of another product, whose tickets may have changed between two exports.
+    """
+
+    def __init__(
+        self, ports: Ports, gateway: CommandGateway, cached_event: CachedEvent, rows: Iterable[RowIdentity]
+    ) -> None:
+        self._ports = ports
+        self._gateway = gateway
+        self._cached_event = cached_event
+        self._rows_by_person: dict[str, list[RowIdentity]] = defaultdict(list)
+        for row in rows:
+            self._rows_by_person[row.person].append(row)
+        self._searches: dict[str, asyncio.Task[dict[str, Registration]]] = {}
+
+    async def wait_until_decided(self) -> None:
+        """Wait until the registrations that are already queued have been stored, so that searches find them.
+
+        Raises `Problem` on timeout.
+        """
+        partition = self._cached_event.partition
+        # Commands queue in a partition of the log. Wait until it is processed up to its current end.
+        _, end_offset = await self._ports.log.bounds(partition)
+        until_s = self._ports.clock.monotonic_s() + self._gateway.wait_default_s
+        while True:
+            progress = await self._ports.queries.head(partition)
+            if progress is not None and progress.next_offset >= end_offset:
+                return
+            if self._ports.clock.monotonic_s() >= until_s:
+                raise Problem("event_busy")
+            await asyncio.sleep(_POLL_S)
+
+    def prefetch(self, rows: Iterable[RowIdentity]) -> None:
+        """Start the searches for these rows in advance."""
+        for row in rows:
+            if row.person not in self._searches:
+                self._searches[row.person] = asyncio.create_task(self._match_rows(row.person))
+
+    async def find_match(self, row: RowIdentity) -> Registration | None:
+        """Return the registration that the row duplicates, in its current state, or None."""
+        self.prefetch([row])
+        # A person's rows share one search, which a cancelled caller must not cancel for the others.
+        return (await asyncio.shield(self._searches[row.person])).get(row.command)
+
+    async def find_by_id(self, registration_id: str) -> Registration | None:
+        """This event's registration with the id that a row of a re-imported export carries."""
+        if not registration_id.startswith(REGISTRATION):
+            return None
+        registration = await self._ports.queries.registration(registration_id)
+        return (
+            registration
+            if registration is not None and registration.event == self._cached_event.event.id
+            else None
+        )
+
+    def close(self) -> None:
+        """Cancel all searches."""
+        for task in self._searches.values():
+            task.cancel()
+
+    async def _match_rows(self, person: str) -> dict[str, Registration]:
+        """Return the registrations that a person's rows duplicate, by the row's command id."""
+        candidates = await self._load_existing(person)
+        # An earlier attempt of this same import may have registered some rows. Those are not duplicates,
+        # since their commands will return the stored results. Leave out such rows and their registrations.
+        existing_commands = {existing.command for existing in candidates}
+        commands = {row.command for row in self._rows_by_person[person]}
+        matched_ids = {existing.registration.id for existing in candidates if existing.command in commands}
+        matches: dict[str, Registration] = {}
+        for is_match in (_has_same_tickets, _is_same_order):
+            for row in self._rows_by_person[person]:
+                if row.command in existing_commands or row.command in matches:
+                    continue
+                remaining = (each for each in candidates if each.registration.id not in matched_ids)
+                match = next((existing for existing in remaining if is_match(row, existing)), None)
+                if match is not None:
+                    matched_ids.add(match.registration.id)
+                    matches[row.command] = match.registration
+        return matches
+
+    async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
+        """The person's registrations, active ones first. Expired holds do not count."""
+        queries = self._ports.queries
+        event = self._cached_event.event.id
+        originals = [
+            (decision.command, change.fact.registration)
+            async for decision, change in history_of(queries, event, person)
+            if decision.kind == _REGISTER
+            and decision.outcome is Outcome.ACCEPTED
+            and change is not None
+            and change.fact.registration is not None
+        ]
+        registrations = await queries.registrations(
+            Filter(event, None, person), after=-1, limit=limits.PAGE_MAX_ROWS
+        )
+        # An export shows an order as it is now, after returns, corrections and transfers.
+        originals += [("", order) for order in registrations if order.status in ACTIVE]
+        if not originals:
+            return []
+        # `box` is the encrypted personal data, which contains the name.
+        contacts = await decrypt_payloads(self._ports.vault, event, [order.box for _, order in originals])
+        current_by_id = {registration.id: registration for registration in registrations}
+        existing = [
+            _ExistingRegistration(
+                command=command,
+                name=None if contact is None else name_key(contact.name),
+                ticket_types=tuple(sorted(ticket.category for ticket in original.tickets_and_donations())),
+                registration=current_by_id.get(original.id)
+                or await queries.registration(original.id)
+                or original,
+                order=contact.metadata.get(ORDER_KEY, "")
+                if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT
+                else "",
+            )
+            for (command, original), contact in zip(originals, contacts, strict=True)
+        ]
+        unexpired = [
+            candidate
+            for candidate in existing
+            if candidate.registration.status is not RegistrationStatus.EXPIRED
+        ]
+        return sorted(unexpired, key=lambda candidate: candidate.registration.status not in ACTIVE)

@@ -1,0 +1,60 @@
+"""Includes invitations in a person's data export and erasure, even if the person never registered.
+
+The `DataSubject` is that person, and each of its `presences` holds their data at one event. A
+person identified only by a registration link (`by_link`) gets no invitations in their export, because anybody
+can register with any address.
+"""
+
+from __future__ import annotations
+
+from veltrix.features.invitations.removal import InvitationRemoval
+from veltrix.features.organizers.privacy.data_subject import DataSubject
+from veltrix.features.organizers.privacy.export_schemas import KeptEvent, KeptInvitation, PersonExport
+from veltrix.features.organizers.privacy.stores import PersonalDataStore
+from veltrix.formats.formatting.email_addresses import canonical_email
+from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.records.invitations import KIND, InvitationStore
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+
+
+class InvitationData(PersonalDataStore):
+    kinds = (KIND,)
+
+    def __init__(self, store: InvitationStore, removal: InvitationRemoval, event_cache: EventCache) -> None:
+        self._event_cache = event_cache
+        self._store = store
+        self._removal = removal
+
+    async def export(self, subject: DataSubject, export: PersonExport) -> None:
+        if subject.email is None or subject.by_link:
+            return
+        # An export by address also searches the events for which the person has not registered.
+        hashes = subject.hashes or {
+            presence.cached_event.event.id: presence.cached_event.hashes.person(subject.email)
+            for presence in subject.presences
+        }
+        async for event, (invitation, message) in self._store.of_person(subject.organizer, hashes):
+            if all(exported_event.event != event for exported_event in export.events):
+                title = (await self._event_cache.find(event)).event.spec.title.best()
+                export.events.append(
+                    KeptEvent(event, title, invitation.person, registrations=[], decisions=[], notices=[])
+                )
+            export.of_event(event).invitation = KeptInvitation(
+                invitation.name,
+                invitation.email,
+                invitation.locale,
+                message,
+                invitation.companions,
+                format_timestamp(invitation.invited_ms),
+                invitation.reminders,
+                format_timestamp(invitation.declined_ms) if invitation.declined_ms else None,
+            )
+
+    async def erase(self, subject: DataSubject) -> None:
+        emails = [] if subject.email is None else [subject.email, *subject.earlier_emails]
+        for presence in subject.presences:
+            event = presence.cached_event.event
+            for email in emails:
+                person = presence.cached_event.hashes.person(canonical_email(email) or email)
+                async for _, (invitation, _) in self._store.of_person(event.organizer, {event.id: person}):
+                    await self._removal.remove(event, invitation.number)

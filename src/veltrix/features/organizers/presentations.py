@@ -1,0 +1,216 @@
+"""API operations on an event's presentation: its sections of cards, and what ticket holders are told."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Annotated, Any, ClassVar, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import Event, Text
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.validation.event import check_text
+from veltrix.features.organizers.branding import WebAddress, is_web_address
+from veltrix.features.organizers.images import ImageOperations
+from veltrix.formats.formatting.sanitizing import sanitize_multiline
+from veltrix.formats.formatting.venues import with_https
+from veltrix.foundation.commands.gateway import CommandGateway
+from veltrix.foundation.records.presentations import PresentationStore
+from veltrix.foundation.schemas.event_parsing import parse_text
+from veltrix.foundation.schemas.payment_methods import TextOrString, TextOut
+from veltrix.foundation.schemas.registration_requests import Key, check_line
+from veltrix.foundation.web.operations import WEBSITE, Operation
+from veltrix.foundation.web.problems import FieldFault, invalid_body
+from veltrix.ports.access import Scope
+from veltrix.ports.presentation import TEXT_FIELDS, Card, Presentation, Section
+
+PRESENTATION_EXAMPLE: Final = {
+    "sections": [{"key": "speakers", "title": "Speakers", "cards": [{"key": "ada", "name": "Ada Lovelace"}]}],
+    "instructions": "Ring at the side door.",
+}
+
+
+class SectionCardIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A speaker, host or sponsor."""
+
+    key: Key
+    name: Annotated[str, Meta(min_length=1, max_length=limits.TEXT_MAX_CHARS)]
+    line: TextOrString | None = None
+    url: WebAddress = ""
+    picture: Annotated[str, Meta(max_length=64)] = ""
+
+
+class SectionIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A section of the event's page. It is shown once it has a card."""
+
+    key: Key
+    title: TextOrString
+    logos: bool = False
+    cards: Annotated[list[SectionCardIn], Meta(max_length=limits.CARDS_PER_SECTION_MAX)] = []
+
+
+class PresentationIn(msgspec.Struct, forbid_unknown_fields=True):
+    """What an event shows besides its settings. Omitted fields are emptied."""
+
+    FIELD_SANITIZERS: ClassVar = dict.fromkeys((*TEXT_FIELDS, "category_instructions"), sanitize_multiline)
+
+    sections: Annotated[list[SectionIn], Meta(max_length=limits.CARD_SECTIONS_MAX)] = []
+    instructions: TextOrString | None = None
+    category_instructions: Annotated[dict[str, TextOrString], Meta(max_length=limits.CATEGORIES_MAX)] = {}
+    join_categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] | None = None
+
+
+class SectionCardOut(msgspec.Struct):
+    """A speaker, host or sponsor."""
+
+    key: str
+    name: str
+    line: TextOut | None
+    url: str
+    picture: str
+
+
+class SectionOut(msgspec.Struct):
+    """A section of the event's page."""
+
+    key: str
+    title: TextOut
+    logos: bool
+    cards: list[SectionCardOut]
+
+
+class PresentationOut(msgspec.Struct):
+    """What an event shows besides its settings."""
+
+    sections: list[SectionOut]
+    instructions: TextOut | None
+    category_instructions: dict[str, TextOut]
+    join_categories: list[str] | None
+
+
+class PresentationOperations:
+    def __init__(self, store: PresentationStore, images: ImageOperations, gateway: CommandGateway) -> None:
+        self._store = store
+        self._images = images
+        self._gateway = gateway
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/presentation",
+        "getPresentation",
+        "Read an event's cards and instructions",
+        WEBSITE,
+        scope=Scope.READ,
+        returns="The presentation",
+        problems=("unknown_event",),
+    )
+    async def read(self, event: Event) -> PresentationOut:
+        return await self.load(event.organizer, event.id, _series_id(event))
+
+    @Operation(
+        "PUT",
+        "/v1/events/{event}/presentation",
+        "savePresentation",
+        "Save an event's cards and instructions",
+        WEBSITE,
+        "Nobody is notified. A date keeps following its series in the fields that equal those of the series.",
+        scope=Scope.WRITE,
+        upload_max_bytes=limits.PRESENTATION_MAX_BYTES,
+        example=PRESENTATION_EXAMPLE,
+        returns="The presentation",
+        problems=("unknown_event", "upgrade_in_progress"),
+    )
+    async def save(self, event: Event, body: PresentationIn) -> PresentationOut:
+        categories = [ticket_type.key for ticket_type in event.spec.categories]
+        return await self.replace(event.organizer, event.id, body, categories, _series_id(event))
+
+    async def load(self, organizer: str, owner: str, series: str = "") -> PresentationOut:
+        presentation = await self._store.load(organizer, owner, series)
+        return msgspec.convert(presentation, PresentationOut, from_attributes=True)
+
+    async def replace(
+        self, organizer: str, owner: str, body: PresentationIn, categories: Collection[str], series: str = ""
+    ) -> PresentationOut:
+        """Validate and save the presentation of an event or series. Raises `Problem`."""
+        await self._gateway.require_rules(0, Since.PRESENTATIONS)  # partition 0 stands for the deployment
+        stored = await self._store.load(organizer, owner, series)
+        pictures = stored.pictures()
+        added = {card.picture for section in body.sections for card in section.cards} - pictures
+        pictures |= {name for name in sorted(added) if await self._images.exists(organizer, name)}
+        # What was read can be sent back, even if it names a category that has been deleted since.
+        parser = _Parser(
+            {*categories, *stored.category_instructions, *(stored.join_categories or ())}, pictures
+        )
+        await self._store.save(organizer, owner, parser.parse(body), series)
+        return await self.load(organizer, owner, series)
+
+
+def _series_id(event: Event) -> str:
+    return event.spec.series.id if event.spec.series else ""
+
+
+class _Parser:
+    """Converts a request's body, and collects all of its faults."""
+
+    def __init__(self, categories: Collection[str], pictures: Collection[str]) -> None:
+        self._categories = categories
+        self._pictures = pictures
+        self._faults: list[FieldFault] = []
+
+    def parse(self, body: PresentationIn) -> Presentation:
+        self._check_keys("/sections", body.sections)
+        for name in ("category_instructions", "join_categories"):
+            self._faults += [
+                FieldFault(f"/{name}", "not_a_category", {"given": key})
+                for key in getattr(body, name) or ()
+                if key not in self._categories
+            ]
+        texts: dict[str, Any] = {
+            name: self._text(f"/{name}", text) for name in TEXT_FIELDS if (text := getattr(body, name))
+        }
+        presentation = Presentation(
+            sections=tuple(
+                self._section(f"/sections/{index}", section) for index, section in enumerate(body.sections)
+            ),
+            category_instructions={
+                key: self._text(f"/category_instructions/{key}", text)
+                for key, text in body.category_instructions.items()
+                if text and key in self._categories
+            },
+            join_categories=None if body.join_categories is None else tuple(body.join_categories),
+            **texts,
+        )
+        if self._faults:
+            raise invalid_body(*self._faults[: limits.FAULTS_MAX])
+        return presentation
+
+    def _section(self, pointer: str, body: SectionIn) -> Section:
+        self._check_keys(f"{pointer}/cards", body.cards)
+        title = self._text(f"{pointer}/title", body.title, limits.TEXT_MAX_CHARS)
+        cards = (self._card(f"{pointer}/cards/{index}", card) for index, card in enumerate(body.cards))
+        return Section(body.key, title, body.logos, tuple(cards))
+
+    def _card(self, pointer: str, body: SectionCardIn) -> Card:
+        self._faults += check_line(f"{pointer}/name", body.name)
+        url = with_https(body.url)
+        if url and not (is_web_address(url) and len(url) <= limits.WEBHOOK_URL_MAX_CHARS):
+            self._faults.append(FieldFault(f"{pointer}/url", "no_web_address"))
+        if body.picture and body.picture not in self._pictures:
+            self._faults.append(FieldFault(f"{pointer}/picture", "unknown_image"))
+        line = self._text(f"{pointer}/line", body.line, limits.TEXT_MAX_CHARS) if body.line else None
+        return Card(body.key, body.name, line, url, body.picture)
+
+    def _text(
+        self, pointer: str, body: TextOrString, max_chars: int = limits.PRESENTATION_TEXT_MAX_CHARS
+    ) -> Text:
+        text = parse_text(pointer, body, self._faults)
+        self._faults += [
+            FieldFault(pointer, fault.code, fault.params) for fault in check_text("", text, max_chars)
+        ]
+        return text
+
+    def _check_keys(self, pointer: str, items: Sequence[SectionIn | SectionCardIn]) -> None:
+        if len({item.key for item in items}) < len(items):
+            self._faults.append(FieldFault(pointer, "entry_key_twice"))

@@ -1,0 +1,171 @@
+"""Finds the events from which a person's data must be erased on request (GDPR).
+
+The request names one event, but a purchase can span several. If Ada booked three evenings of a class
+together, erasing her from the first must cover all three. The same applies to rebookings and passes, and if
+she is only a guest in somebody else's registration.
+
+Her data in one event is called a presence. Each event knows her by a different hash of her address
+(`person`), so the hash is computed again for every event that is found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Protocol
+
+from veltrix.domain.money.orders import buyer_in, order_of, orders_of_person
+from veltrix.domain.orders.registration import Registration
+from veltrix.features.organizers.privacy.data_subject import (
+    DataSubject,
+    SubjectEventData,
+    earlier_contacts,
+    find_presence,
+)
+from veltrix.features.registrations.attendee_lookup import (
+    email_matcher,
+    find_registrations,
+    ticket_numbers_of_person,
+)
+from veltrix.foundation.commands.buyers import BuyerContact
+from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
+from veltrix.foundation.schemas.personal_data import decrypt_payloads, decrypt_registrations
+from veltrix.ports.access import ApiKey
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.vault import Vault
+
+
+class RelatedPurchases(Protocol):
+    """Finds the registrations of one purchase. Implemented by `RelatedRegistrations` in
+    `features/series/bookings`."""
+
+    async def contacts_of(self, buyer: BuyerContact) -> list[BuyerContact]:
+        """Return a contact for each other registration of the purchase: its holder, or the given buyer."""
+
+
+@dataclass(frozen=True, slots=True)
+class ErasureScope:
+    """The person and events that an erasure covers."""
+
+    subject: DataSubject
+    """The person to erase. The first of their presences is in the requested event."""
+    readable_events: list[CachedEvent]
+    """The other events in which the person's data can still be decrypted."""
+    inaccessible_count: int
+    """The number of further events with such data, which the caller's API key may not see."""
+
+    @property
+    def other_events(self) -> list[str]:
+        return list(dict.fromkeys(presence.cached_event.event.id for presence in self.subject.presences))[1:]
+
+
+class ErasureScopeFinder:
+    def __init__(
+        self, queries: Queries, vault: Vault, event_cache: EventCache, related: RelatedPurchases
+    ) -> None:
+        self._queries = queries
+        self._vault = vault
+        self._event_cache = event_cache
+        self._related_purchases = related
+
+    async def find(self, api_key: ApiKey, cached_event: CachedEvent, email: str) -> ErasureScope:
+        # Make the following reads current: stale data could leave out some of the person's orders.
+        await self._queries.sync_reads()
+        return await self._build_scope(api_key, email, *await self._find_presences(cached_event, email))
+
+    async def find_without_address(
+        self, api_key: ApiKey, cached_event: CachedEvent, sale: Registration
+    ) -> ErasureScope:
+        """Find the scope for a box-office buyer who gave no address, and so has a hash per registration."""
+        presences = [await find_presence(self._queries, cached_event, sale.person)]
+        buyer = buyer_in(sale, order_of(sale))
+        for contact in await self._related_purchases.contacts_of(buyer) if buyer else ():
+            other_event = await self._event_cache.find(contact.registration.event)
+            (contact_data,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
+            # A contact with an address is not this anonymous buyer, and is left alone.
+            if contact_data is None or not contact_data.email:
+                presences.append(await find_presence(self._queries, other_event, contact.person))
+        return await self._build_scope(api_key, None, *presences)
+
+    async def _build_scope(
+        self, api_key: ApiKey, email: str | None, requested: SubjectEventData, *others: SubjectEventData
+    ) -> ErasureScope:
+        visible = [requested]
+        readable_events = list[CachedEvent]()
+        inaccessible_count = 0
+        for presence in others:
+            # Erasing destroys the encryption keys in the vault, so data is readable while a key remains.
+            is_readable = bool(presence.guest_registrations or await self._vault.keys(presence.all_keys))
+            if not api_key.can_access_event(presence.cached_event.event.id):
+                inaccessible_count += is_readable
+                continue
+            visible.append(presence)
+            if is_readable:
+                readable_events.append(presence.cached_event)
+        earlier_emails = {address for presence in visible for address in await self._earlier_emails(presence)}
+        subject = DataSubject(
+            requested.cached_event.event.organizer, email, visible, earlier_emails=sorted(earlier_emails)
+        )
+        return ErasureScope(subject, readable_events, inaccessible_count)
+
+    async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
+        """Find the person's data in the requested event, then in every event that their purchases lead to."""
+        is_persons_email = email_matcher(email)
+        event_id = cached_event.event.id
+        requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
+        async for registration, _, _ in find_registrations(
+            self._queries, self._vault, Filter(event_id), is_persons_email
+        ):
+            if registration.person != requested.person:
+                requested.guest_registrations.append(registration)
+        presence_by_event = {event_id: requested}
+        queue = list(_purchases(requested))
+        visited = set[tuple[str, str]]()
+        # A breadth-first search: each newly found event adds its purchases to the queue.
+        for purchase in queue:
+            if (purchase.registration.id, purchase.order) in visited:
+                continue
+            for contact in await self._related_purchases.contacts_of(purchase):
+                registration = contact.registration
+                visited.add((registration.id, contact.order))
+                if (presence := presence_by_event.get(registration.event)) is None:
+                    other_event = await self._event_cache.find(registration.event)
+                    presence = await find_presence(
+                        self._queries, other_event, other_event.hashes.person(email)
+                    )
+                    presence_by_event[registration.event] = presence
+                    queue += _purchases(presence)
+                # The registration is somebody else's. Only its decrypted data shows whether the person is a
+                # guest in it.
+                if registration.person != presence.person:
+                    (decrypted,) = await decrypt_registrations(self._vault, [registration])
+                    if ticket_numbers_of_person(registration, decrypted, is_persons_email):
+                        presence.guest_registrations.append(registration)
+        return [
+            presence
+            for presence in presence_by_event.values()
+            if presence is requested or presence.decisions or presence.guest_registrations
+        ]
+
+    async def _earlier_emails(self, presence: SubjectEventData) -> list[str]:
+        """Return the addresses that were later corrected to the person's present one."""
+        event_id = presence.cached_event.event.id
+        # `box` is a contact's encrypted personal data.
+        payloads = [
+            contact.box async for contact in earlier_contacts(self._queries, event_id, presence.person)
+        ]
+        people = await decrypt_payloads(self._vault, event_id, payloads)
+        return [person.email for person in people if person is not None and person.email]
+
+
+def _purchases(presence: SubjectEventData) -> Iterator[BuyerContact]:
+    """The person's own orders, and those of the contacts who registered them."""
+    own_purchases = [
+        buyer_in(registration, order)
+        for registration in presence.registrations
+        for order in orders_of_person(registration, presence.person)
+    ]
+    guest_purchases = [
+        buyer_in(registration, order_of(registration)) for registration in presence.guest_registrations
+    ]
+    return (buyer for buyer in (*own_purchases, *guest_purchases) if buyer is not None)

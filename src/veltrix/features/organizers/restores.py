@@ -1,0 +1,111 @@
+"""API operations for organizers after a backup was restored.
+
+Changes made after the backup may be lost, so a restore pauses ticket sales and lottery draws. Organizers read
+here which period was lost, and resume their events.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.commands import OpenEvent
+from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.jobs.system_commands import SystemCommands
+from veltrix.foundation.records.restores import Pause, RestoreStore
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.web.operations import ORGANIZER, Operation
+from veltrix.foundation.web.problems import Problem
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.queries import Queries
+
+_Events = Annotated[list[str], Meta(max_length=limits.PAGE_MAX_ROWS)]
+
+
+class RestoreOut(msgspec.Struct):
+    """Changes between `lost_from` and `lost_until` may be missing; both are null without a restore.
+    `paused_sales` and `paused_draws` are the ids of the events that wait for the organizer. `acknowledged`
+    is false until the organizer has dismissed the task."""
+
+    lost_from: str | None
+    lost_until: str | None
+    paused_sales: list[str]
+    paused_draws: list[str]
+    acknowledged: bool
+
+
+class RestoreDecision(msgspec.Struct, forbid_unknown_fields=True):
+    """`resume_sales` reopens paused events, `keep_closed` leaves them closed, and `run_draws` lets their
+    draws run. `acknowledge` dismisses the task that names the lost period."""
+
+    resume_sales: _Events = []
+    keep_closed: _Events = []
+    run_draws: _Events = []
+    acknowledge: bool = False
+
+
+@dataclass(frozen=True)
+class PauseOperations:
+    queries: Queries
+    event_cache: EventCache
+    commands: SystemCommands
+    restores: RestoreStore
+
+    @Operation(
+        "GET",
+        "/v1/restore",
+        "getRestore",
+        "Read what the last restore lost and paused",
+        ORGANIZER,
+        scope=Scope.READ,
+        returns="The lost period and the paused events",
+    )
+    async def read(self, key: ApiKey) -> RestoreOut:
+        if (restore := await self.restores.last()) is None:
+            return RestoreOut(None, None, [], [], acknowledged=True)
+        paused: dict[Pause, list[str]] = {pause: [] for pause in Pause}
+        for event, pause in await self.restores.paused(self.queries, key.organizer):
+            if key.can_access_event(event.id):
+                paused[pause].append(event.id)
+        return RestoreOut(
+            format_timestamp(restore.backup_ms),
+            format_timestamp(restore.restored_ms),
+            paused[Pause.SALES],
+            paused[Pause.DRAW],
+            acknowledged=not await self.restores.is_announced(key.organizer),
+        )
+
+    @Operation(
+        "POST",
+        "/v1/restore/resolve",
+        "resolveRestore",
+        "Resume sales and draws after a restore",
+        ORGANIZER,
+        "Register lost buyers again first, with `while_closed`, or their seats are sold twice. "
+        "A draw mails its results at once. "
+        "Events that are not paused are ignored, so repeating the request changes nothing.",
+        scope=Scope.WRITE,
+        replay="read",
+        example={"acknowledge": True},
+        returns="What is still paused",
+    )
+    async def resolve(self, key: ApiKey, body: RestoreDecision) -> RestoreOut:
+        chosen = {Pause.SALES: {*body.resume_sales, *body.keep_closed}, Pause.DRAW: set(body.run_draws)}
+        for event, pause in await self.restores.paused(self.queries, key.organizer):
+            if not key.can_access_event(event.id) or event.id not in chosen[pause]:
+                continue
+            if pause is Pause.SALES and event.id not in body.keep_closed:
+                cached_event = await self.event_cache.latest(event.id)
+                if not await self.commands.submit_named(
+                    cached_event, OpenEvent(), "resume", str(event.version)
+                ):
+                    raise Problem("unavailable").retry_after(1)
+            await self.restores.resume(event, pause)
+        # An API key that is limited to some events cannot dismiss this organizer-wide task.
+        if body.acknowledge and not key.events:
+            await self.restores.acknowledge(key.organizer)
+        return await self.read(key)

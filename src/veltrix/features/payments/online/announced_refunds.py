@@ -1,0 +1,39 @@
+"""Suppresses the mails of online refunds that one mail about several occurrences announces."""
+
+from __future__ import annotations
+
+from collections.abc import Set
+
+from msgspec import UNSET
+
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.orders.registration import Registration
+from veltrix.features.payments.online.records import PaymentRecord
+from veltrix.features.payments.online.refunds_legacy import legacy_online_payment_ids
+from veltrix.foundation.records.store import RecordStore
+from veltrix.ports.system import Clock
+
+
+class AnnouncedRefunds:
+    def __init__(self, records: RecordStore[PaymentRecord], clock: Clock) -> None:
+        self._records = records
+        self._clock = clock
+
+    async def suppress_refund_mail(self, organizer: str, registration: Registration) -> None:
+        """Call this before the command that makes the registration's money refundable."""
+
+        def mark(payment: PaymentRecord | None) -> PaymentRecord | None:
+            if payment is None or registration.id in payment.told:
+                return None
+            payment.told.append(registration.id)
+            return payment
+
+        for payment_id in sorted(online_payment_ids(registration)):
+            await self._records.update(organizer, payment_id, mark, self._clock.now_ms())
+
+
+def online_payment_ids(registration: Registration) -> Set[str]:
+    account = registration.account
+    if account is UNSET:  # as in data from older releases
+        return legacy_online_payment_ids(registration)
+    return {paid.id for paid in account.payments if paid.source is MoneySource.PROVIDER}

@@ -1,0 +1,117 @@
+"""Reacts to the facts that call for work on an online payment: a refund, or closing a lost checkout."""
+
+from __future__ import annotations
+
+from collections.abc import Set
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.accounts.account import Pot, RefundStatus
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import PaymentState, Registration
+from veltrix.features.payments.online.announced_refunds import online_payment_ids
+from veltrix.features.payments.online.lifecycle import OnlinePayments
+from veltrix.features.payments.online.purchases import closing_periods, open_checkout_of
+from veltrix.features.payments.online.records import PaymentRecord
+from veltrix.features.payments.online.refunds_legacy import legacy_online_payment_ids
+from veltrix.features.payments.online.unaccounted import UnaccountedStore
+from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
+from veltrix.foundation.records.store import Record
+
+_NO_PAYMENTS: Final = frozenset[str]()
+
+
+class _ClosingCheckout(NamedTuple):
+    """A checkout that must be closed before its registration's expired hold can end."""
+
+    registration: str
+    payment: str
+    is_first_period: bool
+
+
+class PaymentReactions:
+    def __init__(self, store: ReactionStore, payments: OnlinePayments, unaccounted: UnaccountedStore) -> None:
+        self._queries = store.ports.queries
+        self._clock = store.ports.clock
+        self._payments = payments
+        self._unaccounted = unaccounted
+        self.refunds = Reaction(ReactionName.REFUNDS, store, _registration_to_check, self._check_refunds)
+        self.lost_checkouts = Reaction(
+            ReactionName.LOST_CHECKOUTS, store, _closing_checkout, self._close_if_lost
+        )
+
+    async def check_failures(self) -> None:
+        """Have failed refunds and chargebacks checked, because new rules may be able to record them."""
+        for organizer in await self._queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
+            for record in await self._payments.problems.list_indexed(organizer):
+                if record.value.blocks_automatic_refunds:
+                    await self._payments.records.make_due(record, self._clock.now_ms())
+
+    async def _check_refunds(self, organizer: str, registration_id: str) -> None:
+        """Make the payments due that a registration needs checked now, whatever it needed at the fact."""
+        registration = await self._queries.registration(registration_id, deleted=True)
+        if registration is None:
+            return
+
+        def note_version(record: Record[PaymentRecord]) -> PaymentRecord:
+            record.value.note_version(registration.id, registration.version)
+            return record.value
+
+        records = self._payments.records
+        for payment in sorted(_payments_to_check(registration)):
+            await records.make_due(await records.get(organizer, payment), self._clock.now_ms(), note_version)
+            self._payments.work.wake()
+
+    async def _close_if_lost(self, organizer: str, closing: _ClosingCheckout) -> None:
+        """Close a checkout whose record was lost in a restore, so that its hold can end.
+
+        It cannot be polled, so a comparison with the provider must first show whether it was paid. Each
+        extension of the hold repeats this.
+        """
+        if await self._payments.records.get(organizer, closing.payment):
+            return
+        registration = await self._queries.registration(closing.registration)
+        checkout = None if registration is None else open_checkout_of(registration)
+        if registration is None or checkout is None or checkout.id != closing.payment:
+            return
+        now_ms = self._clock.now_ms()
+        if closing.is_first_period:
+            await self._unaccounted.compare_again(organizer, now_ms)
+        elif await self._unaccounted.are_comparisons_finished(organizer, now_ms):
+            await self._payments.purchases.close_lost(registration, checkout.id)
+
+
+def _registration_to_check(numbered: NumberedFact) -> str | None:
+    registration = numbered.fact.registration
+    return registration.id if registration and _payments_to_check(registration) else None
+
+
+def _closing_checkout(numbered: NumberedFact) -> _ClosingCheckout | None:
+    registration = numbered.fact.registration
+    if (
+        registration
+        and (periods := closing_periods(numbered))
+        and (checkout := open_checkout_of(registration))
+    ):
+        return _ClosingCheckout(registration.id, checkout.id, periods == 1)
+    return None
+
+
+def _payments_to_check(registration: Registration) -> Set[str]:
+    """Return the ids of the online payments with money that is owed, charged back, or in a failed refund.
+
+    Every process calls this for every fact, so it avoids the cost of building a `Statement`.
+    """
+    account = registration.account
+    if account is UNSET:  # no `Account`, as in data from older releases
+        is_owed = registration.payment_state() is PaymentState.REFUND_OWED
+        return legacy_online_payment_ids(registration) if is_owed else _NO_PAYMENTS
+    payment_ids = {funds.payment for funds in account.funds if funds.pot is Pot.OWED}
+    for dispute in account.disputes:
+        payment_ids.add(dispute.payment)
+    for refund in account.refunds:
+        if refund.status is RefundStatus.FAILED:
+            payment_ids.update(part.payment for part in refund.parts)
+    return payment_ids and payment_ids & online_payment_ids(registration)

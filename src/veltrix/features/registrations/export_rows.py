@@ -1,0 +1,253 @@
+"""Builds the rows of the `readable` export, a workbook with headings and values in the reader's language.
+
+A row shows either a registration ("Ada, 2 x Regular, Confirmed") or one ticket with its add-ons. Each column
+is paired with a function that takes its cell from a `_Row`. The inputs are API objects, in which a ticket is
+called a `SeatRow` or `SeatOut`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from veltrix.domain.events.event import Day, EventSpec, Question, QuestionKind, QuestionScope
+from veltrix.features.registrations.metadata import exported_metadata
+from veltrix.formats.formatting.formats import amount
+from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.formatting.sanitizing import sanitize_multiline
+from veltrix.formats.formatting.seat_labels import reserved_seats_label
+from veltrix.formats.formatting.slot_labels import ticket_kind_label
+from veltrix.formats.texts import texts
+from veltrix.foundation.schemas.answer_labels import format_answer, labels_for_answers
+from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
+
+if TYPE_CHECKING:
+    from veltrix.features.registrations.rows import SeatRow
+
+_COLUMN_TYPES: Final = {
+    **dict.fromkeys(("price", "total", "paid", "due"), ColumnType.PRICE),
+    **dict.fromkeys(("registered", "checked_in"), ColumnType.TIME),
+}
+_ENDED_STATUSES: Final = frozenset({"refused", "cancelled", "expired", "declined"})
+
+
+class _Row(NamedTuple):
+    """The data for one row: a registration with all its tickets, or with one ticket and its add-ons."""
+
+    registration: RegistrationOut
+    tickets: Sequence[SeatRow]
+    is_event_cancelled: bool
+    """Whether the event is cancelled."""
+
+    @property
+    def ticket(self) -> SeatRow:
+        return self.tickets[0]
+
+    @property
+    def priced_units(self) -> list[SeatRow]:
+        """The tickets without the further members of group tickets."""
+        members = {item.number for item in self.registration.seats if item.part_of}
+        return [ticket for ticket in self.tickets if ticket.number not in members]
+
+
+_CellGetter = Callable[[_Row], Any]
+
+
+def place_columns(spec: EventSpec) -> list[str]:
+    """Return the columns, besides the ticket type, that an import needs to restore the event's tickets.
+
+    They hold a ticket's time slot, its reserved seat (`spot`), the ticket that an add-on belongs to, and the
+    price if buyers can choose one.
+    """
+    has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.categories)
+    has_open_price = any(ticket_type.minimum_minor is not None for ticket_type in spec.categories)
+    used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons, "price_minor": has_open_price}
+    return [name for name, is_used in used.items() if is_used]
+
+
+def place_cell(name: str, tickets: Sequence[SeatRow | SeatOut]) -> str:
+    """Return the tickets' values for column `name`, separated by semicolons.
+
+    For `addon_to`, the value is the position of the add-on's parent ticket in the row, counted from 1.
+    """
+    if name == "price_minor":
+        return ";".join(
+            str((each.price if isinstance(each, SeatOut) else each).amount_minor) for each in tickets
+        )
+    positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
+    values = (
+        positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, name)
+        for ticket in tickets
+    )
+    return ";".join(str(value or "").replace(";", " ") for value in values)
+
+
+class ReadableRows:
+    """Builds one row per registration, or one per ticket if `by` is "seat". Each of the metadata keys gets a
+    column."""
+
+    def __init__(self, spec: EventSpec, by: str, metadata_keys: Iterable[str], language: str) -> None:
+        self._spec = spec
+        self._by_ticket = by == "seat"
+        self._language = language
+        self._texts = texts(language, "console")
+        fmt = Formatter(language, spec.planned_start_ms())
+        self._title = cache(lambda kind: sanitize_multiline(ticket_kind_label(spec, kind, fmt)))
+        standard_columns = self._ticket_columns() if self._by_ticket else self._registration_columns()
+        headings = self._texts["export"]
+        columns_with_getters = [
+            *(
+                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), get_cell)
+                for name, get_cell in standard_columns
+            ),
+            *map(self._answer_column, self._questions()),
+            *map(_day_column, spec.scheduled_days() if self._by_ticket else ()),
+            *(
+                (Column(f"metadata.{key}", ColumnType.TEXT, key), _metadata_cell(key))
+                for key in metadata_keys
+            ),
+            *(
+                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), get_cell)
+                for name, get_cell in _TRAILING_COLUMNS.items()
+            ),
+        ]
+        # The readable labels include dates and counts, which an import cannot parse. So add columns with the
+        # raw keys of ticket types and places. A place column uses its field name as its heading.
+        if (places := place_columns(spec)) or any(kind.admits > 1 for kind in spec.categories):
+            columns_with_getters += [
+                _key_column(heading="categories", name="category"),
+                *map(_key_column, places, places),
+            ]
+        self._cell_getters = [get_cell for _, get_cell in columns_with_getters]
+        self.sheet_spec = SheetSpec(
+            [column for column, _ in columns_with_getters],
+            spec.time_zone,
+            currency=spec.categories[0].currency,
+        )
+
+    def rows(
+        self, registration: RegistrationOut, tickets: Sequence[SeatRow], *, called_off: bool
+    ) -> Iterator[list[Any]]:
+        """Yield the rows of a registration. `called_off` means that the event is cancelled.
+
+        Cancelled tickets are left out, unless the whole registration has ended and has no others to show.
+        """
+        shown_tickets = [item for item in tickets if item.status == "active"] or (
+            list(tickets) if registration.status in _ENDED_STATUSES else []
+        )
+        if not self._by_ticket:
+            yield [get_cell(_Row(registration, shown_tickets, called_off)) for get_cell in self._cell_getters]
+            return
+        for ticket in shown_tickets:
+            if ticket.addon_to is None:
+                addons = [item for item in shown_tickets if item.addon_to == ticket.number]
+                yield [
+                    get_cell(_Row(registration, (ticket, *addons), called_off))
+                    for get_cell in self._cell_getters
+                ]
+
+    def _questions(self) -> list[Question]:
+        questions = self._spec.form.questions
+        return [
+            question
+            for question in questions
+            if self._by_ticket or question.scope is QuestionScope.REGISTRATION
+        ]
+
+    def _registration_columns(self) -> Iterator[tuple[str, _CellGetter]]:
+        yield "name", lambda row: row.registration.contact.name if row.registration.contact else None
+        yield "email", lambda row: row.registration.contact.email if row.registration.contact else None
+        yield "tickets", lambda row: self._format_tickets(row.priced_units)
+        if self._spec.hall:
+            yield "spots", self._format_seats
+        yield "status", self._format_status
+        if self._spec.payment is not None:
+            yield "total", _balance_cell(lambda balance: balance.total_minor)
+            yield "paid", _balance_cell(lambda balance: balance.paid_minor)
+            yield "due", _balance_cell(lambda balance: balance.due_minor)
+            yield "reference", _balance_cell(lambda balance: balance.reference)
+            yield "payments", _balance_cell(self._format_payments)
+
+    def _ticket_columns(self) -> Iterator[tuple[str, _CellGetter]]:
+        yield "name", lambda row: row.ticket.name
+        yield "email", lambda row: row.ticket.email
+        yield "ticket", lambda row: self._title(row.ticket.kind)
+        if self._spec.hall:
+            yield "spot", self._format_seats
+        yield "extras", lambda row: self._format_tickets(row.tickets[1:])
+        yield "status", self._format_status
+        yield "price", lambda row: sum(ticket.amount_minor for ticket in row.tickets)
+        if self._spec.payment is not None:
+            yield "reference", _balance_cell(lambda balance: balance.reference)
+        yield "checked_in", lambda row: row.ticket.checked_in_at
+        yield "code", lambda row: row.ticket.ticket
+        yield "contact_name", lambda row: row.ticket.contact_name
+        yield "contact_email", lambda row: row.ticket.contact_email
+
+    def _format_status(self, row: _Row) -> str:
+        """Return the status in words, with a remark if an amount is still due."""
+        if row.is_event_cancelled and row.registration.status not in _ENDED_STATUSES:
+            return str(self._texts["export"]["called_off"])
+        status = str(self._texts["person_status"][row.registration.status])
+        is_unpaid = (
+            row.registration.payment
+            and row.registration.payment.due_minor > 0
+            and row.registration.status == "confirmed"
+        )
+        return f"{status}, {self._texts['export']['not_paid']}" if is_unpaid else status
+
+    def _format_tickets(self, tickets: Iterable[SeatRow]) -> str:
+        """Return the ticket type titles, with a count where there are several: "2 x Regular, Student"."""
+        counts = Counter(self._title(ticket.kind) for ticket in tickets)
+        return ", ".join(title if count == 1 else f"{count} × {title}" for title, count in counts.items())
+
+    def _format_seats(self, row: _Row) -> str:
+        return reserved_seats_label([ticket.spot for ticket in row.tickets if ticket.spot], self._language)
+
+    def _format_payments(self, balance: BalanceOut) -> str:
+        """Return the amount and source of each payment."""
+        sources = self._texts["export"]["sources"]
+        return ", ".join(
+            f"{amount(received.amount_minor, balance.currency, self._language)} {sources[received.source]}"
+            for received in balance.money or []
+        )
+
+    def _answer_column(self, question: Question) -> tuple[Column, _CellGetter]:
+        labels = labels_for_answers(question, self._language)
+        key = question.key
+        kind = ColumnType.NUMBER if question.kind is QuestionKind.NUMBER else ColumnType.TEXT
+
+        def cell(row: _Row) -> Any:
+            answers = row.ticket.answers if self._by_ticket else row.registration.answers or {}
+            return format_answer(answers.get(key), labels)
+
+        return Column(f"answers.{key}", kind, sanitize_multiline(question.label.best(self._language))), cell
+
+
+_TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
+    "note": lambda row: row.registration.note or None,
+    "tags": lambda row: ", ".join(row.registration.tags or []),
+    "registered": lambda row: row.registration.decided_at,
+}
+
+
+def _day_column(day: Day) -> tuple[Column, _CellGetter]:
+    """Return the column with each ticket's check-in time on one day of a multi-day event."""
+    column = Column(f"days.{day.key}", ColumnType.TIME, day.planned_start[:16].replace("T", " "))
+    return column, lambda row: (row.ticket.days or {}).get(day.key)
+
+
+def _key_column(heading: str, name: str) -> tuple[Column, _CellGetter]:
+    return Column(f"keys.{name}", ColumnType.TEXT, heading), lambda row: place_cell(name, row.tickets)
+
+
+def _metadata_cell(key: str) -> _CellGetter:
+    return lambda row: exported_metadata(row.registration).get(key)
+
+
+def _balance_cell(value: Callable[[BalanceOut], Any]) -> _CellGetter:
+    """Wrap a getter for the registration's balance (its `payment` field), which may be absent."""
+    return lambda row: value(row.registration.payment) if row.registration.payment else None

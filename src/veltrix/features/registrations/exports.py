@@ -1,0 +1,344 @@
+"""Exports an event's registrations or tickets as NDJSON, CSV or an .xlsx workbook.
+
+It serves direct downloads and background jobs. Registrations are read and decrypted one page at a time, so
+memory use does not depend on the event's size. The parameter `by` selects one row per "registration" or one
+per "seat", which is the API's name for a ticket.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventSpec, EventStatus, QuestionScope
+from veltrix.features.events.operations import load_own_event
+from veltrix.features.registrations.export_rows import ReadableRows, place_cell, place_columns
+from veltrix.features.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
+from veltrix.features.registrations.selections import (
+    FILTER_PARAMS,
+    parse_filter,
+)
+from veltrix.formats.formatting.formats import language_of
+from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
+from veltrix.foundation.commands.registration_scan import scan_registrations
+from veltrix.foundation.schemas.registration_responses import (
+    RegistrationOut,
+)
+from veltrix.foundation.spreadsheets import xlsx_export
+from veltrix.foundation.spreadsheets.csv_writer import csv_line
+from veltrix.foundation.spreadsheets.exported_columns import (
+    DAY_PREFIX,
+    DRAW_COLUMNS,
+    MONEY_COLUMNS,
+    REGISTRATION_COLUMNS,
+    TICKET_COLUMNS,
+)
+from veltrix.foundation.web.disconnects import cancel_on_disconnect
+from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.foundation.web.problems import invalid_query
+from veltrix.foundation.web.requests import HttpRequest, StreamingResponse
+from veltrix.foundation.web.signatures import Query
+from veltrix.ports.access import Scope
+from veltrix.ports.isolation import Isolation
+from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.queries import Filter, Queries
+
+_PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
+_NDJSON: Final = b"application/x-ndjson"
+_CSV: Final = b"text/csv; charset=utf-8"
+_BYTE_ORDER_MARK: Final = "\ufeff"
+# "excel" is CSV adapted to spreadsheet programs. "readable" is a workbook with translated headings and
+# values.
+_FORMATS: Final = ("ndjson", "csv", "excel", "xlsx", "readable")
+_WORKBOOK_FORMATS: Final = ("xlsx", "readable")
+_ROW_UNITS: Final = ("registration", "seat")
+_encoder = msgspec.json.Encoder()
+
+
+class RegistrationExports:
+    def __init__(
+        self,
+        queries: Queries,
+        event_cache: EventCache,
+        rows: RegistrationRows,
+        isolation: Isolation,
+        people: PeopleSearch,
+    ) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
+        self._isolation = isolation
+        self._people = people
+        self.rows = rows
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/export",
+        "exportRegistrations",
+        "Export all registrations, or all seats",
+        ORGANIZER,
+        "Streamed in order of arrival.",
+        scope=Scope.READ,
+        problems=("unknown_event",),
+        query=(
+            QueryParam(
+                "by",
+                "One row per registration, or one per seat.",
+                {"type": "string", "enum": ["registration", "seat"], "default": "registration"},
+            ),
+            QueryParam(
+                "format",
+                "`xlsx` is a workbook, `readable` one with human-readable headings and answers, in the "
+                "language of `Accept-Language`; `excel` is CSV for spreadsheet programs.",
+                {"type": "string", "enum": [*_FORMATS], "default": "ndjson"},
+            ),
+            *FILTER_PARAMS,
+            QueryParam(
+                "metadata",
+                "Metadata keys that get a column, separated by commas. Default: all.",
+                {"type": "string"},
+            ),
+        ),
+        answers={
+            200: BodySchema(
+                None,
+                "application/x-ndjson",
+                "The registrations; also as `text/csv` or a workbook",
+                other_media_types=("text/csv", xlsx_export.XLSX),
+            )
+        },
+    )
+    async def export(self, request: HttpRequest, query: Query) -> StreamingResponse:
+        """Stream the registrations that match the filters, in order of arrival."""
+        by, file_format = query.get("by", "registration"), query.get("format", "ndjson")
+        for name, value, allowed in (("by", by, _ROW_UNITS), ("format", file_format, _FORMATS)):
+            if value not in allowed:
+                raise invalid_query(name, "wrong_value", expected=", ".join(allowed))
+        metadata_keys = list(dict.fromkeys(filter(None, query.get("metadata", "").split(","))))
+        if len(metadata_keys) > limits.METADATA_MAX_KEYS:
+            raise invalid_query("metadata", "too_many", most=limits.METADATA_MAX_KEYS)
+        cached_event = await load_own_event(self._event_cache, request)
+        row_filter = parse_filter(cached_event.event, query)
+        suffix = {"excel": "csv", "readable": "xlsx"}.get(file_format, file_format)
+        name = f'attachment; filename="{cached_event.event.spec.slug}-{by}s.{suffix}"'
+        headers = [(b"content-disposition", name.encode())]
+        if "metadata" not in query and file_format != "ndjson":
+            metadata_keys = await self.metadata_keys(cached_event.event.id)
+        if file_format in _WORKBOOK_FORMATS:
+            sheet = self._build_sheet(
+                cached_event, self.pages(row_filter), by, file_format, metadata_keys, request.language
+            )
+            workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, sheet))
+            return StreamingResponse(
+                lambda: xlsx_export.chunks(workbook),
+                xlsx_export.XLSX.encode(),
+                headers,
+                on_close=workbook.close,
+            )
+        if file_format == "ndjson":
+            return StreamingResponse(
+                lambda: self._json_lines(cached_event, self.pages(row_filter), by), _NDJSON, headers
+            )
+        columns, question_keys = _columns(cached_event, by, metadata_keys)
+        return StreamingResponse(
+            lambda: self._csv_lines(
+                columns,
+                self._cell_pages(cached_event, self.pages(row_filter), by, question_keys, metadata_keys),
+                file_format == "excel",
+            ),
+            _CSV,
+            headers,
+        )
+
+    async def metadata_keys(self, event: str) -> list[str]:
+        """Return the metadata keys of the event's registrations, the most frequent first. Waits until the
+        search index has loaded the event."""
+        while True:
+            totals = await self._people.totals(event)  # waits briefly while the index is loading
+            if totals.complete:
+                return list(totals.metadata)[: limits.METADATA_COLUMNS_MAX]
+
+    async def stream_file(
+        self,
+        cached_event: CachedEvent,
+        pages: RegistrationBatches,
+        by: str,
+        file_format: str,
+        metadata_keys: list[str],
+        language: str,
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield the chunks of an export file with the registrations in `pages`. Raises `Problem`."""
+        if file_format == "ndjson":
+            async for line in self._json_lines(cached_event, pages, by):
+                yield line
+            return
+        if file_format not in _WORKBOOK_FORMATS:
+            columns, question_keys = _columns(cached_event, by, metadata_keys)
+            values = self._cell_pages(cached_event, pages, by, question_keys, metadata_keys)
+            async for line in self._csv_lines(columns, values, file_format == "excel"):
+                yield line
+            return
+        sheet = self._build_sheet(cached_event, pages, by, file_format, metadata_keys, language)
+        with await xlsx_export.write_workbook(self._isolation, sheet) as workbook:
+            async for chunk in xlsx_export.chunks(workbook):
+                yield chunk
+
+    def _build_sheet(
+        self,
+        cached_event: CachedEvent,
+        pages: RegistrationBatches,
+        by: str,
+        file_format: str,
+        metadata_keys: list[str],
+        language: str,
+    ) -> xlsx_export.Sheet:
+        """Return the workbook's sheet: with translated headings and values for the format `readable`,
+        otherwise with the API's field names."""
+        spec = cached_event.event.spec
+        if file_format == "readable":
+            readable = ReadableRows(spec, by, metadata_keys, language_of(language))
+            return xlsx_export.Sheet(readable.sheet_spec, self.readable_pages(cached_event, pages, readable))
+        columns, question_keys = _columns(cached_event, by, metadata_keys)
+        sheet_spec = xlsx_export.export_sheet_spec(columns, spec.time_zone)
+        return xlsx_export.Sheet(
+            sheet_spec, self._cell_pages(cached_event, pages, by, question_keys, metadata_keys)
+        )
+
+    async def readable_pages(
+        self, cached_event: CachedEvent, pages: RegistrationBatches, readable: ReadableRows
+    ) -> AsyncIterator[list[list[Any]]]:
+        """Yield pages of human-readable rows, including payments."""
+        event_cancelled = cached_event.event.status is EventStatus.CANCELLED
+        async for page in pages:
+            rows = await self.rows.build(cached_event, page)
+            yield [
+                cells
+                for registration, (row, decrypted) in zip(page, rows, strict=True)
+                for cells in readable.rows(
+                    row,
+                    self.rows.ticket_rows(cached_event.event.spec, registration, row, decrypted),
+                    called_off=event_cancelled,
+                )
+            ]
+
+    def pages(self, row_filter: Filter) -> RegistrationBatches:
+        """Return all registrations that a filter selects, by arrival."""
+        return scan_registrations(self._queries, row_filter, _PAGE_SIZE)
+
+    async def _json_lines(
+        self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
+    ) -> AsyncGenerator[bytes, None]:
+        async for rows in self.rows.build_pages(cached_event, pages, by):
+            yield b"".join([_encoder.encode(row) + b"\n" for row in rows])
+
+    async def _cell_pages(
+        self,
+        cached_event: CachedEvent,
+        pages: RegistrationBatches,
+        by: str,
+        question_keys: list[str],
+        metadata_keys: list[str],
+    ) -> AsyncIterator[list[list[Any]]]:
+        """Yield pages of rows, each a list of cells in the order of `_columns`."""
+        spec = cached_event.event.spec
+        day_keys = [day.key for day in spec.scheduled_days()]
+        place_column_names = _place_columns(spec, by)
+        async for rows in self.rows.build_pages(cached_event, pages, by):
+            yield [
+                [
+                    *_standard_cells(row),
+                    *_extra_cells(row, question_keys, metadata_keys, day_keys),
+                    *_draw_cells(row, spec),
+                    *(_place_of(row, name) or None for name in place_column_names),
+                ]
+                for row in rows
+            ]
+
+    @staticmethod
+    async def _csv_lines(
+        columns: list[str], pages: AsyncIterator[list[list[Any]]], for_spreadsheets: bool
+    ) -> AsyncGenerator[bytes, None]:
+        # The byte order mark makes Excel read UTF-8, and `keep_digits` preserves leading zeros.
+        yield ((_BYTE_ORDER_MARK if for_spreadsheets else "") + csv_line(columns)).encode()
+        async for rows in pages:
+            yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in rows]).encode()
+
+
+def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tuple[list[str], list[str]]:
+    """Return the column names, and the keys of the questions among them."""
+    question_keys = [
+        question.key
+        for question in cached_event.event.spec.form.questions
+        if by == "seat" or question.scope is QuestionScope.REGISTRATION
+    ]
+    standard = REGISTRATION_COLUMNS if by == "registration" else TICKET_COLUMNS
+    extra = (*(f"answers.{key}" for key in question_keys), *(f"metadata.{key}" for key in metadata_keys))
+    check_in_columns = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
+    draw_columns = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
+    trailing_columns = (*MONEY_COLUMNS, *draw_columns) if by == "registration" else check_in_columns
+    return [
+        *standard,
+        *extra,
+        "note",
+        "tags",
+        *trailing_columns,
+        *_place_columns(cached_event.event.spec, by),
+    ], question_keys
+
+
+def _place_columns(spec: EventSpec, by: str) -> list[str]:
+    """Return the names of the columns for time slot, reserved seat, an add-on's ticket and price."""
+    columns = place_columns(spec)
+    if by == "seat" and spec.slot_rows:
+        columns.insert(1, "slot_starts_at")
+    return columns
+
+
+def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
+    """Return the cell for one of `_place_columns`. A registration's cell lists all its active tickets."""
+    if isinstance(row, SeatRow):
+        return str(row.amount_minor) if name == "price_minor" else getattr(row, name)
+    return place_cell(name, [ticket for ticket in row.seats if ticket.status == "active"])
+
+
+def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
+    """Return a registration's entry id and drawn rank, if the event gives out tickets by lottery."""
+    if spec.draw is None or isinstance(row, SeatRow):
+        return []
+    return [row.entry.id, row.entry.place] if row.entry and row.entry.listed else [None, None]
+
+
+def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
+    """Return the cells for `TICKET_COLUMNS` or `REGISTRATION_COLUMNS`."""
+    if isinstance(row, SeatRow):
+        return [getattr(row, column) for column in TICKET_COLUMNS]
+    contact = row.contact or None
+    return [
+        row.id, row.arrival, row.status,
+        contact.name if contact else None, contact.email if contact else None,
+        contact.locale if contact else None,
+        sum(ticket.status == "active" for ticket in row.seats),
+        " ".join(ticket.category for ticket in row.seats if ticket.status == "active"),
+        row.source, row.external_ref, row.hold_deadline, row.decided_at, row.changed_at, row.version,
+        row.erased,
+    ]  # fmt: skip
+
+
+def _extra_cells(
+    row: RegistrationOut | SeatRow, question_keys: list[str], metadata_keys: list[str], day_keys: list[str]
+) -> Iterable[Any]:
+    """Yield the answers, metadata, note and tags, then a registration's amounts or a ticket's check-ins."""
+    answers = row.answers or {}
+    metadata = row.metadata or {}
+    for question in question_keys:
+        answer = answers.get(question)
+        yield ", ".join(answer) if isinstance(answer, list) else answer
+    yield from map(metadata.get, metadata_keys)
+    yield row.note or ""
+    yield ", ".join(row.tags or [])
+    if isinstance(row, RegistrationOut):
+        yield from (getattr(row.payment or None, column, None) for column in MONEY_COLUMNS)
+    else:
+        yield from map((row.days or {}).get, day_keys)

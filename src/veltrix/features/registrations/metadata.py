@@ -1,0 +1,61 @@
+"""Writes a registration's metadata, which the organizer and the buyer share, and notes each key's author."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from veltrix.domain.commands import Actor
+from veltrix.domain.orders.registration import Arrangement, Source
+from veltrix.formats.encoding.encryption import Person
+from veltrix.foundation.schemas.registration_requests import escape_pointer
+from veltrix.foundation.schemas.registration_responses import RegistrationOut
+from veltrix.foundation.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY
+from veltrix.foundation.web.problems import FieldFault
+
+
+def write_metadata(person: Person, changes: Mapping[str, str | None], author: Actor) -> list[FieldFault]:
+    """Apply a merge patch to the metadata. Return a fault for each key that the author may not change.
+
+    A buyer cannot change the organizer's keys. Of the keys without an author, those that imports write count
+    as the organizer's.
+    """
+    values, authors = dict(person.metadata), dict(person.metadata_authors)
+    by_organizer = author is Actor.ORGANIZER
+    faults = []
+    for key, value in changes.items():
+        is_import_key = key in values and key in (AMOUNT_KEY, ORDER_KEY)
+        # The organizer takes over a key by repeating its value, but does not thereby confirm a payment.
+        if value == values.get(key) and (value is None or is_import_key or not by_organizer):
+            continue
+        is_protected = authors[key] is Actor.ORGANIZER if key in authors else is_import_key
+        if is_protected and not by_organizer:
+            faults.append(FieldFault(f"/metadata/{escape_pointer(key)}", "organizers_key"))
+        elif value is None:
+            del values[key]
+            authors.pop(key, None)
+        else:
+            values[key], authors[key] = value, author
+    person.metadata, person.metadata_authors = values, authors
+    return faults
+
+
+def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
+    """Return the metadata that the organizer wrote.
+
+    A key from before 1.2.0 has no author. It counts only if the order was imported or paid elsewhere.
+    """
+    authors = registration.metadata_authors or {}
+    is_from_elsewhere = registration.source == Source.IMPORT or any(
+        ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in registration.seats
+    )
+    return {
+        key: value
+        for key, value in (registration.metadata or {}).items()
+        if (authors[key] is Actor.ORGANIZER if key in authors else is_from_elsewhere)
+    }
+
+
+def exported_metadata(registration: RegistrationOut) -> dict[str, str]:
+    """Omit a buyer's claim to have paid elsewhere, which an import would take for the organizer's word."""
+    untrusted = {AMOUNT_KEY, ORDER_KEY} - organizers_metadata(registration).keys()
+    return {key: value for key, value in (registration.metadata or {}).items() if key not in untrusted}

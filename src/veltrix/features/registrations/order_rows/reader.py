@@ -1,0 +1,212 @@
+"""Reads orders and their totals from the stored rows, after bringing the rows up to date.
+
+The rows are far behind while they are built after an update, and during a rush. A small event is then read
+from the ledger, and other reads wait for the rows.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.identifiers import partition_of
+from veltrix.domain.orders.registration import Registration
+from veltrix.features.registrations.order_rows.figures import label_figures, order_row
+from veltrix.features.registrations.order_rows.writer import EncryptTexts, OrderRowWriter, read_orders
+from veltrix.foundation.commands.registration_scan import scan_registrations
+from veltrix.ports.errors import PortError
+from veltrix.ports.order_rows import (
+    EventTerms,
+    Label,
+    Movement,
+    OrderRow,
+    OrderRowStore,
+    count_duplicates,
+    merged_movements,
+    sum_figures,
+)
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
+
+_NEEDS_ATTENTION: Final = Label.REFUND_OWED | Label.REFUND_ELSEWHERE | Label.CANCELLED_DAY | Label.MONEY_KEPT
+"""The orders that cause tasks even after their event is over."""
+
+
+class EventOrders(ABC):
+    """The orders of one event. `totals` has the positive figures by counter and key: see `figures.py`."""
+
+    def __init__(self, figures: Mapping[str, int]) -> None:
+        self._figures = figures
+        self.totals = defaultdict[str, dict[str, int]](dict)
+        for name, amount in sorted(figures.items()):
+            counter, _, key = name.partition("/")
+            self.totals[counter][key] = amount
+
+    def count(self, labels: Label) -> int:
+        """Count the orders with each of these labels, and add the counts."""
+        return sum(self._figures.get(name, 0) for name in label_figures(labels))
+
+    @abstractmethod
+    async def ids(self, labels: Label, offset: int = 0, limit: int = sys.maxsize) -> list[str]:
+        """Return the ids of the registrations, the newest first."""
+
+    @abstractmethod
+    def pages(self, labels: Label) -> AsyncIterator[list[Registration]]:
+        """Yield the registrations, the oldest first."""
+
+    @abstractmethod
+    async def duplicates(self) -> int:
+        """Count the active registrations whose contact has several."""
+
+    @abstractmethod
+    async def movements(self, limit: int) -> tuple[list[Movement], int]:
+        """Return the newest payments and sent refunds, and how many there are in all."""
+
+
+class _StoredOrders(EventOrders):
+    def __init__(
+        self, figures: Mapping[str, int], store: OrderRowStore, queries: Queries, event: str
+    ) -> None:
+        super().__init__(figures)
+        self._store = store
+        self._queries = queries
+        self._event = event
+
+    async def ids(self, labels: Label, offset: int = 0, limit: int = sys.maxsize) -> list[str]:
+        if offset >= self.count(labels):
+            return []
+        return list(await self._store.select(self._event, labels, offset, limit))
+
+    def pages(self, labels: Label) -> AsyncIterator[list[Registration]]:
+        return _stored_pages(self._store, self._queries, self._event, labels)
+
+    async def duplicates(self) -> int:
+        return await self._store.duplicates(self._event)
+
+    async def movements(self, limit: int) -> tuple[list[Movement], int]:
+        return await self._store.movements(self._event, limit)
+
+
+class _ScannedOrders(EventOrders):
+    def __init__(self, orders: list[tuple[Registration, OrderRow]]) -> None:
+        super().__init__(+sum_figures(row.figures for _, row in orders))
+        self._orders = orders
+
+    async def ids(self, labels: Label, offset: int = 0, limit: int = sys.maxsize) -> list[str]:
+        return [order.id for order, row in reversed(self._orders) if row.labels & labels][offset:][:limit]
+
+    async def pages(self, labels: Label) -> AsyncIterator[list[Registration]]:
+        yield [order for order, row in self._orders if row.labels & labels]
+
+    async def duplicates(self) -> int:
+        return count_duplicates(row for _, row in self._orders)
+
+    async def movements(self, limit: int) -> tuple[list[Movement], int]:
+        movements = merged_movements(row for _, row in self._orders)
+        return movements[:limit], len(movements)
+
+
+class OrderRows:
+    """Results include everything that was committed before the call. Methods may raise `PortError`."""
+
+    def __init__(
+        self,
+        store: OrderRowStore,
+        queries: Queries,
+        partitions: int,
+        clock: Clock,
+        encrypt_texts: EncryptTexts | None = None,
+    ) -> None:
+        self.writer = OrderRowWriter(store, queries, partitions, clock, encrypt_texts)
+        self._store = store
+        self._queries = queries
+
+    async def of_event(self, event: str) -> EventOrders:
+        return await self.catch_up_or_scan(event) or await self._stored(event)
+
+    async def try_catch_up(self, partitions: Sequence[int] = ()) -> bool:
+        """Bring the rows up to date. Return False if they are far behind, or cannot be written."""
+        try:
+            return await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions)
+        except PortError:
+            return False
+
+    async def catch_up_or_scan(self, event: str) -> EventOrders | None:
+        """Bring the event's rows up to date, or else return its orders from the ledger."""
+        partitions = [partition_of(event)]
+        try:
+            if not await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions):
+                if scanned := await self._scan_if_small(event):
+                    return scanned
+                await self.writer.catch_up(partitions)
+            if event in await self._store.outdated_events():
+                await self.writer.refresh(event)
+        except PortError:  # lists and totals are also needed while the disk is full
+            return await self._scan(event, sys.maxsize)
+        return None
+
+    async def of_organizer(
+        self, organizer: str, labels: Label
+    ) -> dict[str, AsyncIterator[list[Registration]]]:
+        """Return the pages of registrations of each event that has any. Pages are read only when iterated.
+
+        The labels must not depend on the event, because outdated rows are not replaced first.
+        """
+        await self.writer.catch_up()
+        return {
+            event: _stored_pages(self._store, self._queries, event, labels)
+            for event in await self._store.events_with(organizer, label_figures(labels))
+        }
+
+    async def event_terms(self, organizer: str) -> dict[str, EventTerms]:
+        """Return the terms of all the organizer's events, the oldest first."""
+        await self.writer.catch_up()
+        return await self._store.event_terms(organizer)
+
+    async def events_needing_attention(self, organizer: str) -> tuple[list[str], bool]:
+        """Return the events whose orders may cause tasks after the event, and whether the list is complete.
+
+        This does not wait for rows that are far behind.
+        """
+        is_complete = await self.try_catch_up()
+        # Read the outdated events first, so that none is missed whose rows are replaced meanwhile.
+        outdated = [
+            event for event, owner in (await self._store.outdated_events()).items() if owner == organizer
+        ]
+        labelled = await self._store.events_with(organizer, label_figures(_NEEDS_ATTENTION))
+        return sorted({*outdated, *labelled}), is_complete
+
+    async def _stored(self, event: str) -> EventOrders:
+        return _StoredOrders(await self._store.totals(event), self._store, self._queries, event)
+
+    async def _scan_if_small(self, event: str) -> EventOrders | None:
+        limit = limits.ORDER_ROWS_SCANNED_MAX
+        if (await self._stored(event)).count(Label.ORDER) >= limit:
+            return None
+        scanned = await self._scan(event, limit)
+        return scanned if scanned.count(Label.ORDER) < limit else None
+
+    async def _scan(self, event: str, limit: int) -> EventOrders:
+        """Compute the rows from the ledger, and stop once there are `limit`."""
+        orders: list[tuple[Registration, OrderRow]] = []
+        if view := await self._queries.event(event):
+            async for page in scan_registrations(self._queries, Filter(event), limits.READER_PAGE_FACTS):
+                orders += [(order, order_row(view.event, order)) for order in page]
+                if len(orders) >= limit:
+                    break
+        return _ScannedOrders(orders)
+
+
+async def _stored_pages(
+    store: OrderRowStore, queries: Queries, event: str, labels: Label
+) -> AsyncIterator[list[Registration]]:
+    seqs = list((await store.select(event, labels, 0, sys.maxsize)).values())[::-1]
+    for start in range(0, len(seqs), limits.ORDER_ROWS_PAGE):
+        orders = await read_orders(queries, partition_of(event), seqs[start : start + limits.ORDER_ROWS_PAGE])
+        yield sorted(orders, key=lambda order: order.arrival)
+        await asyncio.sleep(0)

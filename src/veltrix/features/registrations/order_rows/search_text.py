@@ -1,0 +1,130 @@
+"""Computes, encrypts and decrypts an order's search text.
+
+Each person's part is encrypted under the key of the payload that it comes from, so an erasure ends both.
+Texts are stored, so a change of their content or of `search_key` needs a migration that removes them.
+
+A mark is a line that is matched exactly. Its letters are capitals, which no folded word of a query has.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from veltrix.domain.money.payment_reference import payment_references
+from veltrix.domain.orders.registration import Registration
+from veltrix.domain.seats.hall import TABLE_MARK
+from veltrix.formats.encoding.encryption import (
+    NONCE_BYTES,
+    Answer,
+    DecryptionError,
+    Person,
+    PersonalData,
+    decrypt_secret,
+    encrypt_secret,
+)
+from veltrix.formats.encoding.file_answers import file_name
+from veltrix.formats.formatting.name_matching import fold_name, search_key
+from veltrix.foundation.schemas.personal_data import decrypt_or_log, personal_payloads
+from veltrix.ports.order_rows import SearchText, StoredText
+from veltrix.ports.system import Entropy
+from veltrix.ports.vault import Vault
+
+_KEY: Final = re.compile(r"[\w.-]{1,64}", re.ASCII)
+_PURPOSE: Final = "search"
+"""Authenticated with each part, because notes and other records use the same key."""
+
+
+def search_text(order: Registration, data: PersonalData | None = None) -> SearchText:
+    # A search for a ticket code is rewritten to "#42#". The marks keep it from matching ticket 142.
+    words = [f"#{number}#" for number in order.item_numbers()]
+    if order.invoices:
+        words += [invoice_mark(invoice.name) for invoice in order.invoices]
+    if data:
+        words += [_words_of(person) for person in (data.person, *data.seats.values()) if person]
+    codes = ["", order.id]
+    for reference in map(str.lower, payment_references(order)) if order.item_numbers() else ():
+        codes += reference, reference.replace("-", ""), *reference.split("-")
+    seats = "".join(
+        seat_line(seat) + seat_line(f"{seat.rpartition('/')[0]}/") for seat in order.reserved_seats().values()
+    )
+    return SearchText(order.id, order.arrival, "\n".join(words), "\n".join(codes), seats)
+
+
+def seat_line(seat: str) -> str:
+    """Normalize a seat, such as `E/9` or `Stalls/E/9`, or a row, such as `E/`."""
+    return f"/{seat.replace(TABLE_MARK, '').casefold()}\n"
+
+
+def invoice_mark(number: str) -> str:
+    return f"\tINVOICE={''.join(filter(str.isalnum, number)).upper()}\t"
+
+
+def answer_mark(question: str, answer: str) -> str:
+    return f"\t{question}\t{answer}\t".upper()
+
+
+def spellings(texts: Iterable[str]) -> str:
+    """Return each text in its folded and its phonetic form, one per line so that no match spans two."""
+    return "\n".join(dict.fromkeys(form for text in texts for form in (fold_name(text), search_key(text))))
+
+
+async def encrypt_texts(vault: Vault, entropy: Entropy, orders: Sequence[Registration]) -> list[StoredText]:
+    keys = await vault.keys([payload.key_id for order in orders for payload in personal_payloads(order)])
+
+    def parts(order: Registration) -> Iterator[tuple[str, bytes]]:
+        for payload in personal_payloads(order):
+            encrypted = b""
+            if person := decrypt_or_log(payload, order.event, keys):
+                words, nonce = _words_of(person).encode(), entropy.token(NONCE_BYTES)
+                encrypted = encrypt_secret(words, keys[payload.key_id], nonce, _PURPOSE, order.id)
+            yield payload.key_id, encrypted
+
+    return [StoredText(search_text(order), list(parts(order)), has_marks=True) for order in orders]
+
+
+async def decrypt_texts(vault: Vault, stored: Sequence[StoredText]) -> dict[str, SearchText]:
+    """Return the texts by registration, without the words of erased people.
+
+    A text is left out if it does not decrypt, as when a lost key has been recovered since it was written.
+    """
+    keys = await vault.keys([key_id for text in stored for key_id, _ in text.parts])
+    texts = {}
+    for text in stored:
+        order, words = text.public.registration, text.public.words
+        try:
+            for key_id, encrypted in text.parts:
+                if key_id in keys:
+                    words += "\n" + decrypt_secret(encrypted, keys[key_id], _PURPOSE, order).decode()
+        except DecryptionError:
+            continue
+        texts[order] = msgspec.structs.replace(text.public, words=words)
+    return texts
+
+
+def _words_of(person: Person) -> str:
+    texts = [person.name, person.email, *person.metadata.values()]
+    for attendee in filter(None, person.attendees):
+        texts += attendee.name, attendee.email or ""
+    marks: list[str] = []
+    for answers in filter(None, (person.answers, *person.seat_answers)):
+        texts += map(_answer_text, answers.values())
+        marks += _answer_marks(answers)
+    return "\n".join((spellings(texts), *marks))
+
+
+def _answer_marks(answers: Mapping[str, Answer]) -> Iterator[str]:
+    """Yield a mark for whatever may be the key of a choice or a country."""
+    for question, answer in answers.items():
+        for value in answer if isinstance(answer, list) else (answer,):
+            if isinstance(value, str) and _KEY.fullmatch(value):
+                yield answer_mark(question, value)
+
+
+def _answer_text(answer: Answer) -> str:
+    if isinstance(answer, bool):
+        return ""
+    return " ".join(answer) if isinstance(answer, list) else file_name(answer) or str(answer)

@@ -1,0 +1,300 @@
+"""Running totals of an event's sales and form answers, which the search index keeps for reports.
+
+Sales are counted per quarter of an hour, so that they can be summed by day in any time zone.
+
+Answers are counted per group of similar tickets, so that a report can filter by ticket type (`category`). If
+Ada has a paid regular ticket and chose a vegan meal, the group "regular, seated, paid" counts three pairs:
+
+- `("diet", "vegan")`: she gave this answer.
+- `("diet", _ANY)`: she answered the question.
+- `_EVERYBODY`: she is in the group.
+
+A report sums the groups into a `Standing` per answer: how many are seated (`places`), unpaid and waiting.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+from functools import lru_cache
+from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.accounts.account import Pot, Rates
+from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.money.vat import charged_rates
+from veltrix.domain.orders.registration import (
+    SEATED,
+    AddOnStatus,
+    PaymentState,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
+from veltrix.formats.encoding.encryption import Answer, PersonalData
+from veltrix.formats.encoding.file_answers import shown_answers
+from veltrix.formats.formatting.number_parsing import answer_number
+from veltrix.ports.people_search import AmountsByRates, Answered, Counts, ReportQuery, Sales, Standing
+
+_QUARTER_HOUR_S: Final = 900
+"""Days begin at full quarters of an hour in all time zones."""
+_ANY: Final = ""
+"""A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
+everybody who answered the question, and as a ticket type all types."""
+_SEATED, _UNPAID, _WAITING, _CANCELLED, _AMOUNT, _SALES = range(6)
+"""The indexes in a sales row: four ticket counts, the price of the seated tickets, and the booked sales.
+
+A ticket's state is the index under which it is counted: `_SEATED`, `_WAITING` or `_CANCELLED`. `_UNPAID`
+counts the seated tickets that are not paid yet.
+"""
+_EVERYBODY: Final = (_ANY, _ANY)
+_SALES_POTS: Final = (Pot.PRICE, Pot.FEE)
+
+AnswerValue = str | int | float
+AnswerPair = tuple[str, AnswerValue]
+"""A question and an answer."""
+ReportAnswers = tuple[tuple[AnswerPair, ...], ...]
+"""The answers for the registration, then those for each of its tickets."""
+
+
+class _AnswerGroup(NamedTuple):
+    """The key under which the answers of similar registrations or tickets are counted together.
+
+    There are few distinct groups, so summing them is fast.
+    """
+
+    per_ticket: bool
+    """Whether the group counts tickets rather than registrations."""
+    ticket_states: tuple[tuple[str, int], ...]
+    """The (ticket type, state) pairs of the tickets and add-ons."""
+    unpaid: bool
+
+    def best_state(self, categories: list[str]) -> int | None:
+        """Return the best state (seated before waiting) of the group's tickets of these types, or None if it
+        has none.
+        """
+        states = [state for key, state in self.ticket_states if _ANY in categories or key in categories]
+        return min(states) if states else None
+
+
+class ReportTotals:
+    """The counts of one event. To update a registration, subtract its old state and add its new one."""
+
+    def __init__(self) -> None:
+        # Maps (quarter hour, ticket type, an add-on's slot row, is admission, VAT rates) to a sales row.
+        self._sales: dict[tuple[int, str, str, bool, Rates], list[int]] = {}
+        self._answers: defaultdict[_AnswerGroup, dict[AnswerPair, int]] = defaultdict(dict)
+
+    def add(self, registration: Registration, report_answers: ReportAnswers, times: int = 1) -> None:
+        """Count a registration with its answers; `times=-1` subtracts it."""
+        unpaid = (
+            registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
+        )
+        quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
+        states_by_ticket: dict[int, list[tuple[str, int]]] = {}
+        amounts = _sales_by_item(registration)
+        for item in registration.places(with_ended=True) + registration.donations(with_ended=True):
+            state = _ticket_state(registration, item)
+            if state is None and not amounts[item.number]:
+                continue
+            is_admission = item.admits  # whether it admits a person, unlike an add-on
+            slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
+            sales_row = self._sales.setdefault(
+                (quarter, item.category, slot_row, is_admission, charged_rates(registration, item)), [0] * 6
+            )
+            sales_row[_SALES] += times * (
+                amounts[item.number] - _test_money_minor(registration, item, *_SALES_POTS)
+            )
+            if state is None:
+                continue
+            sales_row[state] += times
+            if state == _SEATED:
+                sales_row[_UNPAID] += times * unpaid
+                sales_row[_AMOUNT] += times * (
+                    item.price_minor - _test_money_minor(registration, item, Pot.PRICE)
+                )
+            if state != _CANCELLED and not item.donation:
+                ticket_number = item.number if item.addon is UNSET else item.addon.ticket
+                states_by_ticket.setdefault(ticket_number, []).append((item.category, state))
+        if not states_by_ticket:
+            return
+        all_states = tuple(
+            sorted({item_state for item_states in states_by_ticket.values() for item_state in item_states})
+        )
+        self._count(
+            _AnswerGroup(per_ticket=False, ticket_states=all_states, unpaid=unpaid),
+            report_answers[0] if report_answers else (),
+            times,
+        )
+        for position, item_states in enumerate(states_by_ticket.values(), start=1):
+            answers = report_answers[position] if position < len(report_answers) else ()
+            self._count(
+                _AnswerGroup(per_ticket=True, ticket_states=tuple(item_states), unpaid=unpaid), answers, times
+            )
+
+    def _count(self, group: _AnswerGroup, answers: tuple[AnswerPair, ...], times: int) -> None:
+        counts = self._answers[group]
+        for pair in (_EVERYBODY, *answers):
+            count = counts.get(pair, 0) + times
+            if count:
+                counts[pair] = count
+            else:
+                del counts[pair]  # the answer may be personal data
+
+    def counts(self, query: ReportQuery) -> Counts:
+        zone = ZoneInfo(query.time_zone)
+        categories = query.category.split(",")
+        sales_by_type = dict[str, Sales]()
+        sales_by_day = dict[str, Sales]()
+        sales_by_row = dict[str, dict[str, Sales]]()
+        for (quarter, category, slot_row, is_admission, rates), sales_row in sorted(self._sales.items()):
+            if not any(sales_row):
+                continue
+            _add_sales(sales_by_type.setdefault(category, Sales()), sales_row, rates)
+            _add_sales(sales_by_row.setdefault(category, {}).setdefault(slot_row, Sales()), sales_row, rates)
+            if _ANY in categories or category in categories:
+                day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
+                # In the totals of all types, add-ons contribute their amount but do not count as tickets.
+                counted = sales_row if is_admission or query.category else [0, 0, 0, 0, *sales_row[_AMOUNT:]]
+                _add_sales(sales_by_day.setdefault(day, Sales()), counted, rates)
+        totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
+        answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
+        for group, counts in self._answers.items():
+            state = group.best_state(categories)
+            if state is None:
+                continue
+            for (question, value), count in counts.items():
+                head_count = (
+                    answers[question].setdefault(value, Standing()) if question else totals[group.per_ticket]
+                )
+                if state == _WAITING:
+                    head_count.waiting += count
+                else:
+                    head_count.places += count
+                    head_count.unpaid += count * group.unpaid
+        top_answers = {question: _top_answers(values) for question, values in answers.items()}
+        return Counts(
+            sales_by_type, sales_by_day, totals[False], totals[True], top_answers, row_sales=sales_by_row
+        )
+
+
+def report_answers_of(registration: Registration, data: PersonalData) -> ReportAnswers:
+    """Return the answers for a registration and for each of its active tickets, except erased ones."""
+    person = data.person
+    answer_sets = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
+    for index, ticket in registration.indexed(registration.tickets()):
+        answers: dict[str, Answer] | None = None
+        if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
+            holder = data.seats[ticket.number]
+            answers = None if holder is None else holder.answers
+        elif person is not None and index < len(person.seat_answers):
+            answers = person.seat_answers[index]
+        answer_sets.append(tuple(_answer_pairs(shown_answers(answers).items())))
+    return tuple(answer_sets)
+
+
+def _answer_pairs(answers: Iterable[tuple[str, Answer]]) -> Iterator[AnswerPair]:
+    """For each answered question, a wildcard pair and one pair per value. Strings are interned to save
+    memory."""
+    for question, answer in answers:
+        values = [_normalize_answer(item) for item in (answer if isinstance(answer, list) else [answer])]
+        if any(value != _ANY for value in values):
+            yield _any_answer_pair(question)
+            yield from ((sys.intern(question), value) for value in values if value != _ANY)
+
+
+@lru_cache(maxsize=1024)
+def _any_answer_pair(question: str) -> AnswerPair:
+    return sys.intern(question), _ANY
+
+
+def _normalize_answer(answer: str | bool | float) -> AnswerValue:
+    if isinstance(answer, bool):
+        return "true" if answer else "false"
+    return sys.intern(answer.strip()[: limits.ANSWER_LISTED_MAX_CHARS]) if isinstance(answer, str) else answer
+
+
+def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
+    """Return the most frequent answers to a question."""
+    respondents = values.pop(_ANY)
+    ranked = sorted(values.items(), key=lambda item: (-item[1].places, -item[1].waiting, str(item[0])))
+    return Answered(
+        respondents,
+        len(ranked),
+        ranked[: limits.ANSWERS_LISTED_MAX],
+        sum(_number(value) * standing.places for value, standing in ranked),
+    )
+
+
+def _number(answer: AnswerValue) -> float:
+    """Convert an answer to a number, which pages and imports store as text. Other text counts as zero."""
+    if not isinstance(answer, str):
+        return answer
+    number = answer_number(answer) or 0
+    return int(number) if number == int(number) else float(number)
+
+
+def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
+    """Return the state of a ticket or add-on; None if it does not count, because it expired, was refused,
+    left the waitlist or was transferred."""
+    status = registration.status
+    if status in SEATED and ticket.active:
+        # An add-on can be on a waitlist although its registration has seats.
+        return _SEATED if ticket.has_place else _WAITING
+    if status is RegistrationStatus.WAITLISTED:
+        return _WAITING if ticket.active else None
+    if status not in SEATED and status is not RegistrationStatus.CANCELLED:
+        return None
+    # Neither a transferred ticket nor an add-on that was never granted is a cancelled sale.
+    is_excluded = ticket.passed_on is True or (
+        ticket.addon is not UNSET and ticket.addon.status is not AddOnStatus.GIVEN
+    )
+    return None if is_excluded else _CANCELLED
+
+
+def _sales_by_item(registration: Registration) -> Counter[int]:
+    """Return the prices and fees in the order's books by ticket number."""
+    amounts, account = Counter[int](), registration.account
+    if account is UNSET:  # it is free, or was last changed by rules without accounts
+        for item in registration.priced_units(with_ended=True):
+            is_seated = _ticket_state(registration, item) == _SEATED
+            amounts[item.number] = item.price_minor * is_seated + item.fee_minor
+        return amounts
+    for charge in account.charges:
+        if charge.pot in _SALES_POTS:
+            amounts[charge.seat] += charge.amount_minor
+    return amounts
+
+
+def _test_money_minor(registration: Registration, ticket: Ticket, *pots: Pot) -> int:
+    """Return what was paid for a ticket and these purposes (`pots`) without real money."""
+    account = registration.account
+    if account is UNSET or not account.test_payments:
+        return 0
+    return sum(
+        part.amount_minor
+        for part in account.funds
+        if part.payment in account.test_payments and part.seat == ticket.number and part.pot in pots
+    )
+
+
+def _add_sales(total: Sales, row: list[int], rates: Rates) -> None:
+    total.places += row[_SEATED]
+    total.unpaid += row[_UNPAID]
+    total.waiting += row[_WAITING]
+    total.returned += row[_CANCELLED]
+    total.amount_minor += row[_AMOUNT]
+    total.sales_minor += row[_SALES]
+    total.by_rates = _with_amount(total.by_rates, rates, row[_AMOUNT])
+    total.sales_by_rates = _with_amount(total.sales_by_rates, rates, row[_SALES])
+
+
+def _with_amount(by_rates: AmountsByRates, rates: Rates, amount_minor: int) -> AmountsByRates:
+    amounts = Counter(dict(by_rates))
+    amounts[rates] += amount_minor
+    return tuple(amounts.items()) if amount_minor else by_rates

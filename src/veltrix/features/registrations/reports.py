@@ -1,0 +1,289 @@
+"""An event's report: sales by ticket type (`category` in the API) and by day, and counts of form answers.
+
+Each count has three figures, such as "vegan: 12 with a seat, 2 of them unpaid, and 3 on the waitlist". The
+search index supplies them as a `Standing`, and the API returns them as `People`. This module adds labels, tax
+and the number of missing answers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from veltrix.domain.events.event import Event, EventSpec, Question, QuestionKind, QuestionScope, TicketType
+from veltrix.domain.money.invoicing import part_prices
+from veltrix.domain.money.vat import type_as_sold
+from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.formatting.slot_labels import addon_row_labels
+from veltrix.foundation.schemas.answer_labels import labels_for_answers
+from veltrix.foundation.web.operations import ORGANIZER, Operation, QueryParam
+from veltrix.foundation.web.problems import invalid_query
+from veltrix.foundation.web.requests import HttpRequest
+from veltrix.foundation.web.signatures import Query
+from veltrix.ports.access import Scope
+from veltrix.ports.people_search import Answered, Counts, PeopleSearch, ReportQuery, Sales, Standing
+
+_BASIS_POINTS: Final = 10_000
+CATEGORY_PARAM: Final = QueryParam(
+    "category",
+    "Count only the answers of people with one of these comma-separated tickets or add-ons.",
+    {"type": "string"},
+)
+_ZERO_COUNTS: Final = Standing()
+_SUMMED_FIELDS: Final = (
+    "places",
+    "unpaid",
+    "waiting",
+    "returned",
+    "amount_minor",
+    "tax_minor",
+    "sales_minor",
+    "sales_tax_minor",
+)
+
+
+class People(msgspec.Struct):
+    """How many have a seat (`places`), how many of these have not paid yet or only hold it (`unpaid`), and
+    how many are on the waitlist. Cancelled registrations do not count."""
+
+    places: int
+    unpaid: int
+    waiting: int
+
+
+class TicketSales(People):
+    """The sales of a ticket or add-on. `returned` were cancelled. Those with a seat cost `amount_minor` in
+    total, in minor units, including `tax_minor` of tax."""
+
+    category: str
+    label: str
+    returned: int
+    amount_minor: int
+    tax_minor: int
+    sales_minor: int
+    sales_tax_minor: int
+
+
+class DaySales(People):
+    """The tickets of people who registered on a day, as they are now. The amount includes add-ons."""
+
+    day: str
+    returned: int
+    amount_minor: int
+    sales_minor: int
+
+
+class AnswerTotal(People):
+    """How often an answer was given: a choice's key, `true`, `false`, a country's code, a number or a text.
+    `label` is its display text."""
+
+    answer: str | int | float
+    label: str
+
+
+class QuestionTotals(msgspec.Struct):
+    """The answers to a question that is asked once for each registration, or for each ticket (`scope`).
+
+    `more` is the number of rarer answers that are not listed. `unanswered` is null if it is not known who was
+    asked. `sum` adds up the numeric answers of attendees with a seat.
+    """
+
+    question: str
+    label: str
+    kind: str
+    scope: str
+    answered: People
+    unanswered: People | None
+    answers: list[AnswerTotal]
+    more: int
+    sum: int | float | None
+
+
+class Report(msgspec.Struct):
+    """Sales and answers of an event. Labels are in the reader's language (`Accept-Language`). `complete` is
+    false while registrations are still being counted."""
+
+    event: str
+    complete: bool
+    currency: str
+    category: str | None
+    tickets: list[TicketSales]
+    days: list[DaySales]
+    questions: list[QuestionTotals]
+    products: list[TicketSales]
+
+
+class ReportOperations:
+    """Serves reports as JSON, and builds them for the workbook and PDF downloads."""
+
+    def __init__(self, people: PeopleSearch) -> None:
+        self._people = people
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/report",
+        "getReport",
+        "Count sales and answers",
+        ORGANIZER,
+        "Diets, T-shirt sizes and all other answers, and tickets and money by ticket and by day.",
+        scope=Scope.READ,
+        query=(CATEGORY_PARAM,),
+        returns="The counts",
+        problems=("unknown_event",),
+    )
+    async def report(self, request: HttpRequest, query: Query, event: Event) -> Report:
+        return await self.build_report(event, query, request.language)
+
+    async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
+        """Return the report of an event. Raises `Problem` for an unknown category."""
+        ticket_type_filter = query.get("category", "")
+        ticket_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
+        if "category" in query and not set(ticket_type_filter.split(",")).issubset(ticket_type_keys):
+            raise invalid_query("category", "wrong_value", expected=", ".join(ticket_type_keys))
+        counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, ticket_type_filter))
+        return Report(
+            event=event.id,
+            complete=counts.complete,
+            currency=event.spec.categories[0].currency,
+            category=ticket_type_filter or None,
+            tickets=[
+                _sales_of(
+                    event,
+                    ticket_type,
+                    counts.sales.get(ticket_type.key, Sales()),
+                    ticket_type.title.best(language),
+                )
+                for ticket_type in event.spec.categories
+            ],
+            days=[
+                DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor, sales.sales_minor)
+                for day, sales in counts.days.items()
+            ],
+            questions=[
+                _question_totals(question, event, counts, ticket_type_filter, language)
+                for question in event.spec.form.questions
+            ],
+            products=_product_sales(event, counts, language),
+        )
+
+
+def included_tax(amount_minor: int, tax_bp: int) -> int:
+    """Return the tax included in a gross amount, at a rate in basis points."""
+    return round(amount_minor * tax_bp / (_BASIS_POINTS + tax_bp))
+
+
+def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
+    """Return the tax included in a ticket type's total sales. Parts of its price can have their own rates."""
+    parts = part_prices(ticket_type, amount_minor)
+    taxes = [
+        included_tax(part_minor, tax_part.rate_bp)
+        for part_minor, tax_part in zip(parts, ticket_type.tax_parts, strict=True)
+    ]
+    return sum(taxes) + included_tax(amount_minor - sum(parts), ticket_type.tax_bp)
+
+
+def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSales]:
+    """Return a line for each workshop, and one line for all price steps that share a name."""
+    spec = event.spec
+    fmt = Formatter(language, spec.planned_start_ms())
+    lines: dict[tuple[str, str], TicketSales] = {}
+    for ticket_type in spec.categories:
+        row_labels = addon_row_labels(spec, ticket_type, fmt)
+        sales_by_row = {row: Sales() for row in row_labels or [""]} | counts.row_sales.get(
+            ticket_type.key, {}
+        )
+        for row, sales in sales_by_row.items():
+            line = _sales_of(event, ticket_type, sales, row_labels.get(row, ticket_type.title.best(language)))
+            total = lines.setdefault((_earliest_step(spec, ticket_type), line.label), line)
+            for name in _SUMMED_FIELDS if total is not line else ():
+                setattr(total, name, getattr(total, name) + getattr(line, name))
+    return list(lines.values())
+
+
+def _earliest_step(spec: EventSpec, step: TicketType) -> str:
+    """Return the key of the first price step, even if buyers need a code for it."""
+    for _ in spec.categories:  # bounds a cycle
+        step = spec.ticket_type(step.after or "") or step
+    return step.key
+
+
+def _sales_of(event: Event, ticket_type: TicketType, sales: Sales, label: str) -> TicketSales:
+    tax_minor, sales_tax_minor = (
+        sum(_tax_of(type_as_sold(event, ticket_type, rates), minor) for rates, minor in by_rates)
+        for by_rates in (sales.by_rates, sales.sales_by_rates)
+    )
+    return TicketSales(
+        *_head_counts(sales),
+        ticket_type.key,
+        label,
+        sales.returned,
+        sales.amount_minor,
+        tax_minor,
+        sales.sales_minor,
+        sales_tax_minor,
+    )
+
+
+def _head_counts(counts: Standing) -> tuple[int, int, int]:
+    return counts.places, counts.unpaid, counts.waiting
+
+
+def _question_totals(
+    question: Question, event: Event, counts: Counts, ticket_type_filter: str, language: str
+) -> QuestionTotals:
+    answered = counts.answers.get(question.key, Answered(_ZERO_COUNTS, 0, []))
+    if question.kind is QuestionKind.FILE:  # names of files are not worth counting
+        answered = Answered(answered.people, 0, [])
+    labels = labels_for_answers(question, language)
+    counts_by_answer = dict(answered.answers)
+    # Choices are listed in the form's order, including those that nobody selected.
+    form_choices = question.fixed_answers
+    ordered_answers = [*form_choices, *(answer for answer in counts_by_answer if answer not in form_choices)]
+    return QuestionTotals(
+        question=question.key,
+        label=question.label.best(language),
+        kind=question.kind.value,
+        scope=question.scope.value,
+        answered=People(*_head_counts(answered.people)),
+        unanswered=_unanswered(question, event, counts, ticket_type_filter, answered.people),
+        answers=[
+            AnswerTotal(
+                *_head_counts(counts_by_answer.get(answer, _ZERO_COUNTS)),
+                answer,
+                labels.get(str(answer), str(answer)),
+            )
+            for answer in ordered_answers
+        ],
+        more=answered.different - len(answered.answers),
+        sum=answered.sum if question.kind is QuestionKind.NUMBER else None,
+    )
+
+
+def _unanswered(
+    question: Question, event: Event, counts: Counts, ticket_type_filter: str, answered: Standing
+) -> People | None:
+    """Return how many were asked a question and gave no answer, or None if it is unknown who was asked."""
+    if question.only_if:  # asked only after a certain answer to another question
+        return None
+    asked = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
+    # If the question is asked only for certain ticket types, their sales show how many were asked. That fails
+    # with a filter, which sales ignore, and for registrations or add-ons, which could count twice.
+    if question.asked_with:
+        admission_types = {
+            ticket_type.key for ticket_type in event.spec.categories if ticket_type.is_for_people
+        }
+        if (
+            ticket_type_filter
+            or question.scope is QuestionScope.REGISTRATION
+            or not admission_types.issuperset(question.asked_with)
+        ):
+            return None
+        sales = [counts.sales.get(key, Sales()) for key in question.asked_with]
+        asked = Standing(*(sum(column) for column in zip(*map(_head_counts, sales), strict=True)))
+    remaining = [
+        max(0, total_count - answered_count)
+        for total_count, answered_count in zip(_head_counts(asked), _head_counts(answered), strict=True)
+    ]
+    return People(*remaining)

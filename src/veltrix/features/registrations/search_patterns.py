@@ -1,0 +1,85 @@
+"""Translates what the console shows into patterns for the search texts, which hold what is stored.
+
+A choice is stored by its key, a country by its code, and a phone number as it was typed. Translating the
+query costs a purchase nothing, and finds a choice by its current wording.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from functools import cache
+from typing import Final
+
+from veltrix.domain.countries import COUNTRIES
+from veltrix.domain.events.event import Form, QuestionKind
+from veltrix.features.registrations.order_rows.search_text import answer_mark, invoice_mark, spellings
+from veltrix.formats.formatting.phone_numbers import parse_phone_number
+from veltrix.formats.texts import CONSOLE_LANGUAGES
+from veltrix.foundation.schemas.countries import country_names
+
+AnswerLabels = Mapping[str, Mapping[str, str]]
+"""The spellings of each answer's labels, by the keys of question and answer."""
+Finder = Callable[[str], re.Match[str] | None]
+
+_GAP: Final = "[ /.]*"
+_NUMBER_START: Final = r"(?<![\w+#])(?<!\d[ /.])"
+_INTERNATIONAL: Final = r"(?:\+|00) ?"
+_COUNTRY_CODE_DIGITS: Final = (1, 2, 3)
+_NATIONAL_DIGITS_MIN: Final = 3
+
+
+def answer_labels(form: Form) -> AnswerLabels:
+    return {
+        question.key: _country_labels()
+        if question.kind is QuestionKind.COUNTRY
+        else {key: spellings(text.values.values()) for key, text in question.known_choices.items()}
+        for question in form.questions
+        if question.kind is QuestionKind.COUNTRY or question.known_choices
+    }
+
+
+@cache
+def _country_labels() -> Mapping[str, str]:
+    return {
+        code: spellings(country_names(language)[code] for language in CONSOLE_LANGUAGES) for code in COUNTRIES
+    }
+
+
+def word_finder(query: str, word: str, phonetic: str, labels: AnswerLabels) -> Finder | None:
+    """Return a function that finds what else counts as a word of the query, if anything does."""
+    marks = [
+        answer_mark(question, answer)
+        for question, answers in labels.items()
+        for answer, label in answers.items()
+        if word in label or phonetic in label
+    ]
+    if any(map(str.isdigit, query)):
+        marks.append(invoice_mark(query))
+    if not marks:
+        return None
+    find_mark = re.compile("|".join(map(re.escape, marks))).search
+    if not (number := parse_phone_number(query) or parse_phone_number(word)):
+        return find_mark
+    digits = re.sub(r"\D", "", number)
+    find_number = re.compile("|".join(_phone_patterns(digits, has_plus="+" in number))).search
+    # All spellings share their last digits, which rule out most texts fifty times faster.
+    find_ending = re.compile(_GAP.join(digits[-_NATIONAL_DIGITS_MIN:])).search
+    return lambda text: find_mark(text) or (find_ending(text) and find_number(text))
+
+
+def _phone_patterns(digits: str, *, has_plus: bool) -> Iterator[str]:
+    """Yield the number in any grouping, with and without a country code.
+
+    The country is unknown, so a code may have any length, and a national number may be from anywhere.
+    """
+    yield _GAP.join(digits)
+    significant = digits.lstrip("0")
+    if has_plus or digits.startswith("00"):
+        splits = [(significant[:length], significant[length:]) for length in _COUNTRY_CODE_DIGITS]
+    else:
+        splits = [(r"\d{1,3}", significant)]
+    for country, rest in splits:
+        if len(national := rest.removeprefix("0")) >= _NATIONAL_DIGITS_MIN:
+            prefix = f"(?:{_INTERNATIONAL}{country}{_GAP})?(?:0{_GAP})?"
+            yield f"{_NUMBER_START}{prefix}{_GAP.join(national)}"

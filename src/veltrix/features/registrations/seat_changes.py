@@ -1,0 +1,60 @@
+"""The API operation that moves tickets to other reserved seats.
+
+In the API, `seat` is a ticket's number and `spot` is the reserved seat.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.commands import ChangeSeats
+from veltrix.domain.outcomes import Refusal
+from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.actions import RegistrationOperations, change_operation
+from veltrix.foundation.schemas.registration_requests import SeatKey, TicketNumber
+from veltrix.foundation.schemas.registration_responses import Changed
+from veltrix.foundation.web.authorization import Audience
+from veltrix.foundation.web.requests import HttpRequest, JsonResponse
+
+
+class SpotChoice(msgspec.Struct, forbid_unknown_fields=True):
+    """A ticket and its new reserved seat."""
+
+    seat: TicketNumber
+    spot: SeatKey
+
+
+class SpotsBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Give tickets other reserved seats."""
+
+    seats: Annotated[list[SpotChoice], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
+
+
+class SeatChanges:
+    def __init__(self, registrations: RegistrationOperations) -> None:
+        self._registrations = registrations
+
+    @change_operation(
+        "spots",
+        "Change reserved seats",
+        "All tickets move, each within its pool, or none does. By link, the event must have `choose_spots`.",
+        Audience.CONTACT,
+        {"seats": [{"seat": 1, "spot": "Stalls/C/1"}]},
+        Refusal.ORGANIZER_MUST_CHANGE,
+        Refusal.UNKNOWN_SEAT,
+        Refusal.SEAT_CHECKED_IN,
+        Refusal.SPOT_NOT_OFFERED,
+        Refusal.SPOT_TAKEN,
+        operation_id="changeSpots",
+    )
+    async def change(
+        self, request: HttpRequest, body: SpotsBody, access: RegistrationAccess
+    ) -> JsonResponse[Changed]:
+        ticket_numbers = tuple(choice.seat for choice in body.seats)
+        seat_keys = tuple(choice.spot for choice in body.seats)
+        command = ChangeSeats(access.registration.id, ticket_numbers, seat_keys)
+        return await self._registrations.submit_action(request, "spots", access, command, body)

@@ -1,0 +1,200 @@
+"""An event's dashboard totals, for its organizer: GET /v1/events/{event}/summary.
+
+The numbers come from the totals of the order rows.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain import limits
+from veltrix.domain.events.counters import Counters
+from veltrix.features.registrations.order_rows.figures import HOUR_MS
+from veltrix.features.registrations.order_rows.reader import OrderRows
+from veltrix.features.registrations.people import People
+from veltrix.foundation.commands.event_cache import CachedEvent
+from veltrix.foundation.records.invitations import InvitationStore
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.web.operations import ORGANIZER, Operation
+from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+
+# The counters for the four numbers of `TicketTotals`, in field order.
+_TICKET_COUNTERS: Final = ("taken", "waiting", "checked_in", "with_ticket")
+
+
+class TicketTotals(msgspec.Struct):
+    """Tickets or add-ons of a category: with a seat, on the waitlist, and checked in. `registrations`: the
+    number of active registrations that have one."""
+
+    category: str
+    taken: int
+    waiting: int
+    checked_in: int
+    registrations: int
+
+
+class PaymentTotals(msgspec.Struct):
+    """Payments in minor units, and the registrations by payment state. `received` is the amount received by
+    source, as far as known, and `returned_minor` the amount refunded. `paid_minor` is what is left. If the
+    event is cancelled, nothing is due, and `returnable_minor` can be refunded to `payers` registrations.
+    `fee_minor` is the sum of cancellation fees."""
+
+    currency: str
+    paid_minor: int
+    due_minor: int
+    refund_minor: int  # still to be refunded
+    registrations: dict[str, int]
+    received: dict[str, int]
+    returned_minor: int
+    returnable_minor: int
+    payers: int
+    fee_minor: int
+    undecided_minor: int  # the part of `refund_minor` that the organizer has yet to refund or retain
+    charged_back_minor: int  # the payments that have been offset against chargebacks
+    withdrawn_minor: int  # what banks have taken back in chargebacks
+    donated_minor: int
+
+    @property
+    def ticket_money_minor(self) -> int:
+        """What has been paid for tickets and not refunded, without fees and donations."""
+        return self.paid_minor - self.fee_minor - self.donated_minor
+
+    @property
+    def ticket_refund_minor(self) -> int:
+        """What a cancellation of the event refunds if the donations are kept."""
+        return max(0, self.returnable_minor - self.donated_minor - self.undecided_minor)
+
+
+class HourTotal(msgspec.Struct):
+    """Registrations that arrived within the hour from `time`, and the tickets that they have now."""
+
+    time: str
+    registrations: int
+    tickets: int
+
+
+class SuspiciousOrders(msgspec.Struct):
+    """Many unpaid orders of one mailbox or network."""
+
+    id: str
+    reason: str
+    orders: int
+    seats: int
+
+
+class DrawTotals(msgspec.Struct):
+    """The entries of an event's draw."""
+
+    has_entries: bool
+    requested: dict[str, int]  # the tickets that undecided lottery entries ask for, by ticket type
+
+
+class EventSummary(msgspec.Struct):
+    """The totals of an event. `complete` is false while tags and suspicious orders are still being counted.
+    `tags` has the most frequent tags with the number of registrations. `returned_mails`: the number of
+    registrations with a recipient whose mail bounced."""
+
+    event: str
+    complete: bool
+    registrations: dict[str, int]
+    tickets: list[TicketTotals]
+    payments: PaymentTotals | None
+    hours: list[HourTotal]
+    tags: dict[str, int]
+    returned_mails: int
+    registered_twice: int  # probable duplicates
+    suspicious_orders: int  # unpaid orders from a network or mailbox that has many
+    suspicious_seats: int
+    suspicious_groups: list[SuspiciousOrders]
+    turned_away: int  # orders refused because their network or mailbox had too many unpaid tickets
+    has_invitations: bool = False
+    draw: DrawTotals | UnsetType = UNSET
+
+
+class SummaryOperations:
+    def __init__(
+        self,
+        orders: OrderRows,
+        people: People,
+        invitations: InvitationStore,
+        clock: Clock,
+        queries: Queries,
+    ) -> None:
+        self._clock = clock
+        self._queries = queries
+        self._invitations = invitations
+        self._people = people
+        self._orders = orders
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/summary",
+        "getSummary",
+        "Read an event's summary",
+        ORGANIZER,
+        "Registrations by status and hour, tickets by category, and payments.",
+        scope=Scope.READ,
+        returns="The totals",
+        problems=("unknown_event",),
+    )
+    async def summary(self, cached_event: CachedEvent) -> EventSummary:
+        event = cached_event.event
+        orders = await self._orders.of_event(event.id)
+        counts, totals = orders.totals, await self._people.suspicious(event, orders)
+        tags = await self._people.tags(event, orders)
+        ticket_types = event.spec.categories
+        tickets = [
+            TicketTotals(
+                ticket_type.key, *(counts[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
+            )
+            for ticket_type in ticket_types
+        ]
+        payments = None
+        if counts["payments"] or counts["money"].keys() & {"priced", "withdrawn"}:
+            # The names are in the order of the fields of `PaymentTotals`.
+            paid, due, refund, *others = (
+                counts["money"].get(name, 0)
+                for name in (
+                    "paid",
+                    "due",
+                    "refund",
+                    "returned",
+                    "returnable",
+                    "payers",
+                    "fee",
+                    "undecided",
+                    "charged_back",
+                    "withdrawn",
+                    "donated",
+                )
+            )
+            payments = PaymentTotals(
+                ticket_types[0].currency, paid, due, refund, counts["payments"], counts["received"], *others
+            )
+        hours = [
+            HourTotal(format_timestamp(int(hour) * HOUR_MS), count, counts["ticket_hours"].get(hour, 0))
+            for hour, count in counts["hours"].items()
+        ]
+        groups = [
+            SuspiciousOrders(group.id, group.reason, len(group.registrations), group.seats)
+            for group in totals.suspicious
+        ]
+        bounced = await self._people.bounces.bounced_registrations(event.id)
+        view = await self._queries.event(event.id)
+        counters = Counters({}) if view is None else view.counters
+        summary = EventSummary(
+            event.id, totals.complete and tags is not None, counts["registrations"], tickets, payments, hours,
+            tags or {}, len(bounced), await orders.duplicates(),
+            sum(group.orders for group in groups), sum(group.seats for group in groups),
+            groups[: limits.SUSPICIOUS_GROUPS_SHOWN],
+            counters.turned_away(self._clock.now_ms()),
+        )  # fmt: skip
+        summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
+        if event.spec.draw is not None:
+            summary.draw = DrawTotals(counters.has_entries, counts["entered"])
+        return summary

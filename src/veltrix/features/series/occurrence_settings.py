@@ -1,0 +1,149 @@
+"""Derives an occurrence's settings from the template of its series, and from another occurrence's change."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import fields, replace
+from datetime import timedelta
+from typing import Any, Final
+
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between
+from veltrix.domain.slots.spanning import extended_to_first_slot, extended_to_last_slot
+from veltrix.features.events.copies import body_of_spec, moved_copy, spec_of_body
+from veltrix.features.series.records import Occurrence, Series
+from veltrix.formats.encoding.encryption import KeyedHashes
+from veltrix.formats.formatting.sanitizing import sanitize_line
+from veltrix.foundation.commands.event_cache import CachedEvent
+from veltrix.foundation.schemas.events import editable_fields
+
+TIME_FIELDS: Final = frozenset({"starts_at", "ends_at"})
+_API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
+_PER_OCCURRENCE_FIELDS: Final = (
+    "slug",
+    "series",
+    "full_refund",
+    "archived",
+    "codes_by_category",
+    "metadata",
+    "postponed_ms",
+    "abandoned",
+    "refund_cutoffs",
+)
+"""The fields that are neither compared with the template nor copied to other occurrences."""
+
+
+def shifted_body(body: Mapping[str, Any], offset: timedelta) -> dict[str, Any]:
+    """Return one occurrence's request body for another. The weekdays of slots apply to the whole series."""
+    spec = spec_of_body(body)
+    starts, ends = shifted_times(spec, offset, spec.time_zone)
+    moved = moved_copy(spec, starts, ends)
+    programme = (
+        old if new.time == old.time else replace(new, slots=old.slots)
+        for old, new in zip(spec.programme, moved.programme, strict=True)
+    )
+    return body_of_spec(replace(moved, ends_local=ends, programme=tuple(programme)))
+
+
+def with_open_slots(spec: EventSpec) -> EventSpec:
+    """Return the settings with all cancelled slots restored."""
+    items = (
+        replace(item, slots=replace(item.slots, closed=item.slots.surplus)) if item.slots else item
+        for item in spec.programme
+    )
+    return replace(spec, programme=tuple(items))
+
+
+def _shifted_template(series: Series, planned_start: str) -> dict[str, Any]:
+    return shifted_body(series.template, time_between(series.model, planned_start))
+
+
+def planned_body(series: Series, planned_start: str) -> dict[str, Any]:
+    """Return the template for an occurrence, with times that cover the occurrence's slots."""
+    body = _shifted_template(series, planned_start)
+    spec = extended_to_last_slot(extended_to_first_slot(spec_of_body(body)))
+    return body | {"starts_at": spec.starts_local, "ends_at": spec.ends_local}
+
+
+def with_code_texts(spec: EventSpec, series: Series, hashes: KeyedHashes) -> EventSpec:
+    """Fill in the access codes' texts from the template. Before release 0.8, only hashes existed."""
+    texts = [code["code"] for code in series.template.get("access_codes", ())]
+    encrypted = {hashes.access_code(text): hashes.encrypt_code(sanitize_line(text)) for text in texts}
+    codes = (
+        replace(code, encrypted=code.encrypted or encrypted.get(code.hash)) for code in spec.access_codes
+    )
+    return replace(spec, access_codes=tuple(codes))
+
+
+def changed_fields(series: Series, occurrence: Occurrence, cached_event: CachedEvent) -> dict[str, Any]:
+    """The API fields in which an occurrence differs from the template, with the template's values."""
+    planned, current = _planned_and_current(series, occurrence, cached_event)
+    planned_fields = editable_fields(replace(cached_event.event, spec=planned))
+    return {name: planned_fields.get(name) for name in _differences(planned, current)}
+
+
+def is_only_rescheduled(series: Series, occurrence: Occurrence, cached_event: CachedEvent) -> bool:
+    """Whether a rescheduling explains all differences between an occurrence and the template."""
+    planned, current = _planned_and_current(series, occurrence, cached_event)
+    at_ms = cached_event.event.moves.rescheduled_ms
+    with suppress(ValueError):
+        return at_ms > 0 and not _differences(
+            rescheduled(planned, current.starts_local, current.ends_local, at_ms), current
+        )
+    return False
+
+
+def _planned_and_current(
+    series: Series, occurrence: Occurrence, cached_event: CachedEvent
+) -> tuple[EventSpec, EventSpec]:
+    hashes = cached_event.hashes
+    planned = spec_of_body(_shifted_template(series, occurrence.at), hashes)
+    current = with_code_texts(cached_event.event.spec, series, hashes)
+    if current.programme == spec_of_body(series.template).programme:
+        planned = replace(planned, programme=current.programme)  # releases up to 1.0.0 did not shift it
+    # Times that were merely extended to cover the slots are no edit.
+    spanned = extended_to_last_slot(extended_to_first_slot(replace(planned, programme=current.programme)))
+    times = {
+        name: getattr(current, name)
+        for name in _API_NAMES
+        if getattr(spanned, name) == getattr(current, name)
+    }
+    return replace(planned, **times), current
+
+
+def _differences(first: EventSpec, second: EventSpec) -> list[str]:
+    names = (field.name for field in fields(EventSpec) if field.name not in _PER_OCCURRENCE_FIELDS)
+    return [_API_NAMES.get(name, name) for name in names if getattr(first, name) != getattr(second, name)]
+
+
+class SeriesMove:
+    """Moves occurrences as far as the new `times` of `source` are from its regular ones."""
+
+    def __init__(self, series: Series, source: Occurrence, old_start: str, times: tuple[str, str]) -> None:
+        self._series = series
+        regular = self._regular(source, old_start)
+        self._start_shift = time_between(regular.starts_local, times[0])
+        self._end_shift = time_between(regular.ends_local, times[1])
+
+    def template_times(self) -> tuple[str, str]:
+        return self._times(spec_of_body(self._series.template), self._end_shift)
+
+    def times_of(self, occurrence: Occurrence, spec: EventSpec, *, keeps_own: bool) -> tuple[str, str] | None:
+        """Return an occurrence's new start and end, or None if the occurrence keeps a time of its own."""
+        regular = self._regular(occurrence, spec.starts_local)
+        if spec.postponed_ms or (keeps_own and spec.starts_local != regular.starts_local):
+            return None
+        if keeps_own and spec.ends_local != regular.ends_local:
+            return self._times(spec, self._start_shift)
+        return self._times(regular, self._end_shift)
+
+    def _regular(self, occurrence: Occurrence, actual_start: str) -> EventSpec:
+        """Return the template for an occurrence, which need not have been extended to its first slot."""
+        spec = extended_to_last_slot(spec_of_body(_shifted_template(self._series, occurrence.at)))
+        return spec if spec.starts_local == actual_start else extended_to_first_slot(spec)
+
+    def _times(self, spec: EventSpec, end_shift: timedelta) -> tuple[str, str]:
+        starts, _ = shifted_times(spec, self._start_shift, spec.time_zone)
+        _, ends = shifted_times(spec, end_shift, spec.time_zone)
+        return starts, ends

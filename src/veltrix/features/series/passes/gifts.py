@@ -1,0 +1,75 @@
+"""Lets the buyer of a pass withdraw from the purchase after giving the pass away.
+
+The pass is then another person's registration, which the giver may neither read nor change. So the system
+submits the command, and the giver learns only whether it was accepted.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from veltrix.domain import limits
+from veltrix.domain.commands import Withdraw
+from veltrix.domain.money.orders import order_of, transferred_registration_ids
+from veltrix.domain.orders.registration import ACTIVE, Registration
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.passes import giver_may_withdraw, pass_terms_of
+from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.foundation.jobs.system_commands import SystemCommands
+from veltrix.foundation.web.problems import Problem
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+
+
+@dataclass(frozen=True)
+class Gifts:
+    queries: Queries
+    clock: Clock
+    commands: SystemCommands
+
+    async def withdrawable(self, access: RegistrationAccess) -> list[Registration]:
+        spec, now_ms = access.cached_event.event.spec, self.clock.now_ms()
+        return [gift for gift in await self._given(access) if giver_may_withdraw(spec, gift, now_ms)]
+
+    async def withdraw(self, access: RegistrationAccess) -> None:
+        """Cancel the unused gifts. Raises `Problem` if the caller has only gifts that must stay."""
+        gifts = await self.withdrawable(access)
+        for gift in gifts or ([] if holds_pass(access) else await self._given(access)):
+            command, name = Withdraw(gift.id, by_giver=True), f"withdraw/{gift.id}/{gift.version}"
+            # The version makes sure that the gift has not been passed on again.
+            decided = await self.commands.submit_named(
+                access.cached_event, command, "card", name, gift.version
+            )
+            if decided is None or decided.decision.refusal is Refusal.VERSION_CONFLICT:
+                raise Problem("unavailable").retry_after(1)
+            if decided.decision.refusal:
+                raise Problem(decided.decision.refusal)
+
+    async def _given(self, access: RegistrationAccess) -> list[Registration]:
+        """Return the active passes that others hold, and that are charged to the caller's order."""
+        spec, own = access.cached_event.event.spec, access.registration
+        is_buyer = access.seat is None and (access.former_holder or access.holder in (None, own.holder))
+        if not (
+            spec.sells_passes
+            and is_buyer
+            and await self.commands.can_decide(access.cached_event, Withdraw(own.id, by_giver=True))
+        ):
+            return []
+        found = [own]
+        for registration in found:
+            for received_id in transferred_registration_ids(registration):
+                if len(found) < limits.TRANSFERS_FOLLOWED_MAX and (
+                    received := await self.queries.registration(received_id)
+                ):
+                    found += [received]
+        return [
+            gift
+            for gift in found
+            if gift.status in ACTIVE and order_of(gift) != access.order and pass_terms_of(spec, gift)
+            if gift.account and {charge.order for charge in gift.account.charges} == {access.order}
+        ]
+
+
+def holds_pass(access: RegistrationAccess) -> bool:
+    """Whether the caller still has an active registration of their own."""
+    return access.former_holder is None and access.registration.status in ACTIVE

@@ -1,0 +1,52 @@
+"""API operations on the presentation that all dates of a series share."""
+
+from __future__ import annotations
+
+from veltrix.domain import limits
+from veltrix.features.organizers.presentations import (
+    PRESENTATION_EXAMPLE,
+    PresentationIn,
+    PresentationOperations,
+    PresentationOut,
+)
+from veltrix.features.series.records import SeriesStore
+from veltrix.foundation.web.operations import WEBSITE, Operation
+from veltrix.ports.access import Scope
+
+
+class SeriesPresentationOperations:
+    def __init__(self, store: SeriesStore, presentations: PresentationOperations) -> None:
+        self._store = store
+        self._presentations = presentations
+
+    @Operation(
+        "GET",
+        "/v1/series/{series}/presentation",
+        "getSeriesPresentation",
+        "Read the cards and instructions of a series",
+        WEBSITE,
+        scope=Scope.READ,
+        returns="The presentation",
+        problems=("unknown_series",),
+    )
+    async def read(self, organizer: str, series_id: str) -> PresentationOut:
+        series = await self._store.find(organizer, series_id)
+        return await self._presentations.load(organizer, series.id)
+
+    @Operation(
+        "PUT",
+        "/v1/series/{series}/presentation",
+        "saveSeriesPresentation",
+        "Save the cards and instructions of a series",
+        WEBSITE,
+        "All dates show them, except for the fields that were changed for one date. Nobody is notified.",
+        scope=Scope.WRITE,
+        upload_max_bytes=limits.PRESENTATION_MAX_BYTES,
+        example=PRESENTATION_EXAMPLE,
+        returns="The presentation",
+        problems=("unknown_series", "upgrade_in_progress"),
+    )
+    async def save(self, organizer: str, series_id: str, body: PresentationIn) -> PresentationOut:
+        series = await self._store.find(organizer, series_id)
+        categories = [category["key"] for category in series.value.template["categories"]]
+        return await self._presentations.replace(organizer, series.id, body, categories)

@@ -1,0 +1,722 @@
+"""Changes or cancels "this and all later" occurrences of a recurring event, or opens all its drafts.
+
+Suppose that the organizer gives one Tuesday's class (the source event) a new venue, and extends that change
+to the later Tuesdays. `start` compares the source with the series' template to find the changed fields, and
+starts a background job. The job updates the template, calls the single event's operation for each later
+occurrence, and finally sends each attendee one mail about all their occurrences.
+
+An occurrence that was edited manually is skipped, overwritten or merged. Such an edit shows as a
+mismatch between the event's settings and the hash that the series stored for them (`Occurrence.made`). That
+mismatch also exists briefly during an update, so the updates of a series run one after another.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any, Final, Literal, NamedTuple
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement, SeriesMembership
+from veltrix.domain.money.allocation import rates_of
+from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.rescheduling import time_between
+from veltrix.domain.seats.hall import HallError
+from veltrix.domain.seats.validation import check_taken_seats
+from veltrix.domain.validation.event import check_spec
+from veltrix.features.events.copies import body_of_spec, moved_body, spec_of_body
+from veltrix.features.series.occurrence_generator import (
+    OccurrenceGenerator,
+    series_api_key,
+    upcoming_occurrences,
+)
+from veltrix.features.series.occurrence_settings import (
+    TIME_FIELDS,
+    SeriesMove,
+    changed_fields,
+    is_only_rescheduled,
+    planned_body,
+    shifted_body,
+    with_code_texts,
+)
+from veltrix.features.series.records import Occurrence, Series, spec_fingerprint
+from veltrix.features.series.schemas import is_manually_edited
+from veltrix.features.series.three_way_merge import merged, merged_hall
+from veltrix.features.series.update_recipients import UpdateRecipients
+from veltrix.features.series.update_records import (
+    Inclusion,
+    SeriesUpdateParams,
+    SeriesUpdateProgress,
+    UpdateContext,
+    What,
+)
+from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.commands.feature_interfaces import RefundMails
+from veltrix.foundation.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
+from veltrix.foundation.jobs.steps import At, NextStep, Step
+from veltrix.foundation.schemas.events import editable_fields
+from veltrix.foundation.schemas.recurrence import LOCAL_TIME_FORMAT, truncate_recurrence
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.schemas.rescheduling import RescheduleBody
+from veltrix.foundation.web.form_merging import replacing_patch
+from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
+from veltrix.ports.access import ApiKey
+from veltrix.ports.notification.message_barriers import MessageBarriers
+from veltrix.ports.paging import all_registrations, registration_pages
+from veltrix.ports.queries import EventView, Filter, Queries
+from veltrix.ports.system import Clock
+
+_RECENT_JOBS: Final = 5
+_QUEUE_POLL_MS: Final = 500
+NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue", "join_url"})
+"""Attendees are notified of changes to these fields, as for single events."""
+_EDITABLE_STATUSES: Final = (EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED)
+_OPENING_FIELDS: Final = ("categories", "returning", "returning_until", "refund_steps")
+"""The fields that the organizer fills in when opening an event."""
+
+
+class AffectedOccurrence(NamedTuple):
+    """An occurrence within the range of an update."""
+
+    occurrence: Occurrence
+    view: EventView
+    manually_edited: bool
+    """Whether the occurrence was edited manually, and is therefore skipped by default."""
+
+
+class FirstOccurrenceUpdate(NamedTuple):
+    """The result of editing the occurrence with which an update starts."""
+
+    fields: frozenset[str]
+    previous_start: str
+    """The local start time before the edit."""
+    offers_full_refund: bool
+    """Whether attendees who can no longer come are offered a full refund."""
+    announcement: dict[str, Any]
+    previous_body: dict[str, Any]
+    rescheduling: RescheduleBody | None
+
+
+async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str:
+    """Return the source event id of the series' unfinished update, or "" if no update is running."""
+    for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
+        if record.value.status not in FINAL_JOB_STATUSES:
+            # `Job.order` holds the job's params.
+            return msgspec.convert(record.value.params, SeriesUpdateParams).event
+    return ""
+
+
+class SeriesUpdates:
+    """Previews updates, and runs them as jobs."""
+
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        event_cache: EventCache,
+        refund_mails: RefundMails,
+        jobs: JobRunner,
+        generator: OccurrenceGenerator,
+        recipients: UpdateRecipients,
+        barriers: MessageBarriers,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._event_cache = event_cache
+        self._refund_mails = refund_mails
+        self._jobs = jobs
+        self._generator = generator
+        self._store = generator.store
+        self._requests = generator.requests
+        self._recipients = recipients
+        self._barriers = barriers
+        self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
+
+    async def find_affected(
+        self, organizer: str, series_id: str, event: str, action: What, *, all_upcoming: bool = False
+    ) -> tuple[dict[str, Any], list[AffectedOccurrence]]:
+        """The changed fields with their old values, and the occurrences that the update covers. Raises
+        `Problem`."""
+        series = (await self._store.find(organizer, series_id)).value
+        series = await self._with_current_dates(series, event)
+        source = series.occurrence_of(event)
+        source_view = await self._queries.event(event)
+        if source is None or source_view is None:
+            raise invalid_body(FieldFault("/event", "no_date"))
+        old_values: dict[str, Any] = {}
+        if action is What.CHANGE or (
+            action is What.OPEN and source_view.event.status is not EventStatus.DRAFT
+        ):
+            cached_event = await self._event_cache.latest(event)
+            old_values = changed_fields(series, source, cached_event)
+            if action is What.OPEN:
+                old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
+            codes = with_code_texts(source_view.event.spec, series, cached_event.hashes).access_codes
+            if not all(code.encrypted for code in codes):
+                old_values.pop("access_codes", None)  # a code without its text cannot be copied
+        upcoming = upcoming_occurrences(series, self._clock.now_ms())
+        other_upcoming = {occurrence.number for occurrence in upcoming} - {source.number}
+        opens = action is What.OPEN
+        affected = []
+        for candidate in upcoming if opens else series.dates:
+            in_range = opens or _is_in_range(candidate, source, action)
+            in_range |= all_upcoming and candidate.number in other_upcoming
+            candidate_view = (
+                await self._queries.event(candidate.event) if in_range and candidate.event else None
+            )
+            if candidate_view is not None and candidate_view.event.status in (
+                (EventStatus.DRAFT,) if opens else _EDITABLE_STATUSES
+            ):
+                affected.append(
+                    AffectedOccurrence(
+                        occurrence=candidate,
+                        view=candidate_view,
+                        manually_edited=candidate.event != event
+                        and is_manually_edited(candidate, candidate_view),
+                    )
+                )
+        return old_values, affected
+
+    async def _with_current_dates(self, series: Series, source: str) -> Series:
+        """The range of an update must also be right for a date that has moved just now."""
+        upcoming = upcoming_occurrences(series, self._clock.now_ms())
+        return await self._store.with_current_dates(series, source, *(date.event for date in upcoming))
+
+    async def _affected_by(self, context: UpdateContext) -> list[AffectedOccurrence]:
+        params = context.params
+        _, affected = await self.find_affected(
+            context.organizer, params.series, params.event, params.what, all_upcoming=params.all_upcoming
+        )
+        return affected
+
+    async def check_hall(self, organizer: str, series_id: str, event: str, hall: str) -> None:
+        """Raise `Problem` if an event's new seating plan would take a sold seat from another occurrence."""
+        _, affected = await self.find_affected(organizer, series_id, event, What.CHANGE, all_upcoming=True)
+        before = (await self._event_cache.latest(event)).event.spec.hall
+        with suppress(HallError):  # the patch of the event reports the mistake
+            for occurrence, view, is_edited in affected:
+                if taken := await self._queries.taken_seats(occurrence.event):
+                    spec = view.event.spec
+                    updated = replace(spec, hall=merged_hall(before, hall, spec.hall, keeps_own=is_edited))
+                    for fault in check_taken_seats(spec, updated, taken, {}):
+                        raise invalid_body(FieldFault("/hall", fault.code, fault.params))
+
+    async def count_corrected_invoices(
+        self, series: Series, event: str, affected: Sequence[AffectedOccurrence]
+    ) -> int:
+        """Count the invoiced orders, including passes, whose VAT an event's ticket types would correct."""
+        source = (await self._event_cache.latest(event)).event
+        if source.vat.last_change_kept:
+            return 0
+        template = spec_of_body(series.template)
+        corrected = {
+            new.key
+            for new in source.spec.categories
+            if new.key in source.vat.corrected
+            and (old := template.ticket_type(new.key))
+            and rates_of(old) != rates_of(new)
+        }
+        sale = await self._queries.event(series.card) if series.card else None
+        count = 0
+        for view in filter(None, (*(item.view for item in affected), sale)) if corrected else ():
+            types = view.event.spec.categories
+            keys = {each.key for each in types if (each.card.ticket if each.card else each.key) in corrected}
+            async for order in all_registrations(self._queries, Filter(view.event.id, ACTIVE)):
+                # The invoice of a booking may be stored with another of its dates.
+                if (order.invoices or order.booking) and any(
+                    item.category in keys for item in order.priced_units()
+                ):
+                    count += 1
+        return count
+
+    async def find_job_id(self, organizer: str, series_id: str, idempotency_key: str) -> str:
+        """The id of the job that was started with this idempotency key; empty if there is none."""
+        job = self._jobs.id_of(series_api_key(organizer, series_id), self.job_kind, "", idempotency_key)
+        return job if await self._jobs.records.get(organizer, job) is not None else ""
+
+    async def update_first(
+        self,
+        key: ApiKey,
+        series_id: str,
+        event: str,
+        change: dict[str, Any] | RescheduleBody,
+        dedup_key: str,
+        language: str,
+    ) -> FirstOccurrenceUpdate:
+        """Patch or reschedule one occurrence, without notifying attendees yet. Raises `Problem`."""
+        series = (await self._store.find(key.organizer, series_id)).value
+        view = await self._queries.event(event)
+        if view is None or series.occurrence_of(event) is None:
+            raise invalid_body(FieldFault("/event", "no_date"))
+        # The internal API client needs a job context, so build a temporary one with the caller's rights.
+        job = Job(
+            self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
+        )
+        context = JobContext(key.organizer, dedup_key, event, job, None, None, self._jobs.create_throttle())
+        membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
+        previous_body = await self._body_of(series, event)
+        rescheduling = change if isinstance(change, RescheduleBody) else None
+        method, action = ("POST", "/reschedule") if rescheduling else ("PATCH", "")
+        await self._requests.send(
+            context, method, f"/v1/events/{event}{action}", change, dedup_key=dedup_key, series=membership
+        )
+        patch = msgspec.to_builtins(change)
+        updated_event = (await self._event_cache.latest(event)).event
+        old_body, new_body = editable_fields(view.event), editable_fields(updated_event)
+        changed_names = frozenset(
+            name for name in new_body | old_body if new_body.get(name) != old_body.get(name)
+        )
+        changed_names -= TIME_FIELDS - patch.keys()  # each occurrence covers its slots by itself
+        announcement: dict[str, Any] = {
+            name: patch[name] for name in ("change_note", "notify") if name in patch
+        }
+        return FirstOccurrenceUpdate(
+            fields=changed_names,
+            previous_start=_start_before(view.event, rescheduling.starts_at if rescheduling else ""),
+            offers_full_refund="full_refund_until" not in patch,
+            announcement=announcement,
+            previous_body=previous_body,
+            rescheduling=rescheduling,
+        )
+
+    async def _body_of(self, series: Series, event: str) -> dict[str, Any]:
+        """Return an occurrence's request body, with the texts of codes, whose ids differ in each event."""
+        cached_event = await self._event_cache.latest(event)
+        hashes = cached_event.hashes
+        return body_of_spec(with_code_texts(cached_event.event.spec, series, hashes), hashes)
+
+    async def start(
+        self,
+        organizer: str,
+        series_id: str,
+        event: str,
+        action: What,
+        inclusion: Inclusion,
+        dedup_key: str,
+        *,
+        refund: Literal["tickets", "everything"] | None,
+        first: FirstOccurrenceUpdate | None = None,
+        full_refund: bool = True,
+        all_upcoming: bool = False,
+    ) -> str:
+        """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
+        pending = await self._pending_updates(organizer, series_id)
+        old_values, affected = await self.find_affected(
+            organizer, series_id, event, action, all_upcoming=all_upcoming
+        )
+        # Differences that neither this update nor a pending one copies leave the source manually edited.
+        uncopied_fields = set(old_values) - (frozenset() if first is None else first.fields)
+        uncopied_fields -= {name for update in pending if update.event == event for name in update.fields}
+        if first is not None:
+            old_values = {name: old for name, old in old_values.items() if name in first.fields}
+        elif action is What.CHANGE and not old_values:
+            raise invalid_body(FieldFault("/event", "like_others"))
+        params = SeriesUpdateParams(
+            series_id, event, action, fields=list(old_values), occurrences=[], refund=bool(refund)
+        )
+        params.all_upcoming = all_upcoming
+        params.keep_donations = refund == "tickets" or UNSET
+        params.full_refund = full_refund and (first is None or first.offers_full_refund)
+        params.occurrences = _select(action, affected, inclusion)
+        params.merged_occurrences = [item.occurrence.number for item in affected if inclusion.merge]
+        if action is not What.CANCEL:
+            await self._describe_change(organizer, params, first, inclusion)
+        if pending:
+            params.queued = inclusion
+        if first is not None:
+            params.previous_starts = {event: first.previous_start}
+            params.notify = bool(NOTIFIED_FIELDS & first.fields or first.rescheduling)
+            params.by_hand = bool(uncopied_fields)
+            params.announcement = first.announcement or UNSET
+        if "categories" in old_values and (await self._event_cache.latest(event)).event.vat.last_change_kept:
+            params.announcement = (params.announcement or {}) | {"keep_sold_vat": True}
+        notified_fields = NOTIFIED_FIELDS.intersection(first.fields if first else old_values)
+        if action is What.CHANGE and notified_fields == {"join_url"}:
+            params.only_link = True
+        key = series_api_key(organizer, series_id)
+        job = await self._jobs.start(
+            key,
+            self.job_kind,
+            params,
+            about=series_id,
+            total=len(params.merged_occurrences or params.occurrences),
+            dedup_key=dedup_key,
+        )
+        return job.id
+
+    async def _pending_updates(
+        self, organizer: str, series_id: str, before: tuple[int, str] | None = None
+    ) -> list[SeriesUpdateParams]:
+        """Return the updates that still have to write to the series, omitting jobs that only have mails
+        left.
+        """
+        records = await self._jobs.records.page(organizer, _RECENT_JOBS, about=series_id, before=before)
+        return [
+            self.job_kind.params_of(job)
+            for job in (record.value for record in records)
+            if job.status not in FINAL_JOB_STATUSES
+            and (job.done < job.total or not self.job_kind.progress_of(job).begun)
+        ]
+
+    async def _describe_change(
+        self,
+        organizer: str,
+        params: SeriesUpdateParams,
+        first: FirstOccurrenceUpdate | None,
+        inclusion: Inclusion,
+    ) -> None:
+        """Record how the source has changed: by this request, or else since it was like the template."""
+        series = (await self._store.find(organizer, params.series)).value
+        source, cached_event = _source_of(series, params.event), await self._event_cache.latest(params.event)
+        spec = cached_event.event.spec
+        params.overwritten = inclusion.also
+        if inclusion.merge:
+            params.merge_base = first.previous_body if first else planned_body(series, source.at)
+        if first and first.rescheduling:
+            params.rescheduling = msgspec.structs.replace(first.rescheduling, ends_at=spec.ends_local)
+        elif not first and params.what is What.CHANGE and is_only_rescheduled(series, source, cached_event):
+            params.rescheduling = RescheduleBody(
+                spec.starts_local, spec.ends_local, full_refund=bool(params.full_refund)
+            )
+
+    async def new_times(
+        self,
+        organizer: str,
+        series_id: str,
+        event: str,
+        times: tuple[str, str],
+        affected: Sequence[AffectedOccurrence],
+        overwritten: Sequence[str] = (),
+        zone: str = "",
+    ) -> dict[str, tuple[str, str]]:
+        """Return `SeriesUpdateProgress.new_times` for the occurrences that follow an event to `times`."""
+        series = (await self._store.find(organizer, series_id)).value
+        source = (await self._event_cache.latest(event)).event
+        move = SeriesMove(series, _source_of(series, event), _start_before(source, times[0]), times)
+        new_times = {series_id: move.template_times()}
+        for occurrence, view, is_edited in affected:
+            await asyncio.sleep(0)
+            spec, keeps_own = view.event.spec, is_edited and occurrence.event not in overwritten
+            moved = move.times_of(occurrence, spec, keeps_own=keeps_own)
+            own_times = spec.starts_local, spec.ends_local
+            if moved not in (None, own_times) or (zone not in ("", spec.time_zone) and spec.has_date()):
+                new_times[occurrence.event] = moved or own_times
+        return new_times
+
+    async def step(self, context: UpdateContext) -> NextStep:
+        """Update the series itself, then its occurrences in batches, and finally notify the attendees."""
+        params, progress, job = context.params, context.progress, context.job
+        series = (await self._store.find(context.organizer, params.series)).value
+        if not progress.begun:
+            # Wait for earlier updates, and then select again, since only then are manual edits reliably
+            # visible.
+            if params.queued is not UNSET:
+                record = await self._jobs.records.get(context.organizer, context.id)
+                if record and await self._pending_updates(context.organizer, params.series, record.position):
+                    return At(self._clock.now_ms() + _QUEUE_POLL_MS)
+                progress.occurrences = _select(params.what, await self._affected_by(context), params.queued)
+                job.total = len(params.merged_occurrences or progress.occurrences)
+            if (request := params.rescheduling) and not progress.new_times:
+                times = request.starts_at, request.ends_at or ""
+                affected = await self._affected_by(context)
+                progress.new_times = await self.new_times(
+                    context.organizer,
+                    params.series,
+                    params.event,
+                    times,
+                    affected,
+                    params.overwritten,
+                    request.time_zone or "",
+                )
+                return Step.CONTINUE  # store them first, so that a repeated step moves nothing twice
+            if params.merge_base:
+                progress.own_fields = await self._own_fields(context, series)
+            await self._update_series(context, series)
+            progress.begun, progress.previous_starts = True, dict(params.previous_starts or {})
+            return Step.CONTINUE
+        numbers = params.occurrences if progress.occurrences is UNSET else progress.occurrences
+        remaining = (params.merged_occurrences or numbers)[job.done :]
+        for number in remaining[: limits.SERIES_CHUNK]:
+            # Pause while live requests are waiting.
+            await context.throttle()
+            occurrence = next((candidate for candidate in series.dates if candidate.number == number), None)
+            # The result "changed" means that the occurrence could no longer be updated.
+            context.count(
+                "done"
+                if occurrence is not None and await self._update_occurrence(context, series, occurrence)
+                else "changed"
+            )
+        if remaining:
+            return Step.CONTINUE
+        # A client that has waited for this job must not also wait for the reaction.
+        updated_events = params.event, *(progress.previous_starts or ())
+        if record := await self._store.refresh_dates(context.organizer, params.series, *updated_events):
+            await self._generator.sync_passes(record)
+        notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
+        if notifies and (params.announcement or {}).get("notify", True) is not False:
+            if await self._follows_message(context):
+                return At(self._clock.now_ms() + _QUEUE_POLL_MS)
+            await self._recipients.notify(context, series)
+        return Step.DONE
+
+    async def _own_fields(self, context: UpdateContext, series: Series) -> dict[str, list[str]]:
+        return {
+            occurrence.event: list(
+                changed_fields(series, occurrence, await self._event_cache.latest(occurrence.event))
+            )
+            for occurrence, _, is_edited in await self._affected_by(context)
+            if is_edited and occurrence.event not in context.params.overwritten
+        }
+
+    async def _follows_message(self, context: UpdateContext) -> bool:
+        """Return whether an earlier message to an updated occurrence is still being queued."""
+        for event, version in (await self._barriers.versions(context.organizer)).items():
+            view = (
+                await self._queries.event(event)
+                if event in (context.progress.previous_starts or ())
+                else None
+            )
+            if view is not None and view.event.version > version:
+                return True
+        return False
+
+    async def _update_series(self, context: UpdateContext, series: Series) -> None:
+        """Apply the update to the template for future occurrences. A cancellation ends the recurrence
+        instead."""
+        params, progress = context.params, context.progress
+        series = await self._with_current_dates(series, params.event)
+        source = series.occurrence_of(params.event)
+        view = await self._queries.event(params.event)
+        if source is None or view is None:
+            raise Problem("unknown_event")
+        progress.source_fields = await self._body_of(series, params.event)
+        progress.source_at = source.at
+
+        def change(current: Series) -> Series:
+            if params.what is What.CANCEL:
+                return _ended_before(current, series.dates, source)
+            if params.rescheduling:
+                template = moved_body(
+                    current.template,
+                    *progress.new_times[params.series],
+                    zone=params.rescheduling.time_zone or "",
+                )
+            else:
+                template = _updated_template(context, current)
+            occurrences = [
+                msgspec.structs.replace(stored, made=spec_fingerprint(view.event.spec))
+                if stored.number == source.number and not params.by_hand
+                else stored
+                for stored in current.dates
+            ]
+            opens = current.open or params.what is What.OPEN
+            return msgspec.structs.replace(current, template=template, dates=occurrences, open=opens)
+
+        await self._generator.sync_passes(await self._store.update(context.organizer, params.series, change))
+
+    async def _update_occurrence(
+        self, context: UpdateContext, series: Series, occurrence: Occurrence
+    ) -> bool:
+        """Change, open or cancel one occurrence; False if that is no longer possible."""
+        params = context.params
+        progress = context.progress
+        path = f"/v1/events/{occurrence.event}"
+        cancels = params.what is What.CANCEL
+        view = await self._queries.event(occurrence.event)
+        if view is None:
+            return False
+        # An earlier attempt may have cancelled the event without refunding.
+        cancelled = cancels and _cancelled_by_series(view)
+        if view.event.status not in _EDITABLE_STATUSES and not cancelled:
+            return False
+        try:
+            if cancelled or await self._change(context, series, occurrence, view):
+                progress.previous_starts = {occurrence.event: view.event.spec.starts_local} | (
+                    progress.previous_starts or {}
+                )
+            if params.what is What.OPEN:
+                await self._requests.send(
+                    context, "POST", f"{path}/open", item_key=f"open-{occurrence.number}"
+                )
+            if cancels:
+                await self._cancel(context, occurrence, cancelled=cancelled)
+        except Problem as problem:
+            if problem.is_retryable:
+                raise
+            if params.what is What.CHANGE:
+                mark_refused = partial(msgspec.structs.replace, problem=str(problem.code))
+                await self._generator.update_occurrence(
+                    context.organizer, params.series, occurrence.number, mark_refused
+                )
+            return False
+        updated_view = await self._queries.event(occurrence.event)
+        if updated_view is not None:
+            fingerprint = (
+                occurrence.made
+                if is_manually_edited(occurrence, view)
+                else spec_fingerprint(updated_view.event.spec)
+            )
+            changed = partial(msgspec.structs.replace, made=fingerprint, problem="")
+            await self._generator.update_occurrence(
+                context.organizer, params.series, occurrence.number, changed
+            )
+        return True
+
+    async def _change(
+        self, context: UpdateContext, series: Series, occurrence: Occurrence, view: EventView
+    ) -> bool:
+        """Reschedule or patch an occurrence, and return whether its attendees are concerned."""
+        params, path = context.params, f"/v1/events/{occurrence.event}"
+        announced = _cancellation_kind(params) if params.what is What.CANCEL else SeriesAnnouncement.CHANGE
+        membership = SeriesMembership(params.series, announced)
+        send = partial(
+            self._requests.send, context, item_key=f"change-{occurrence.number}", series=membership
+        )
+        if params.what is What.CANCEL:
+            await send("PATCH", path, {})
+            return True
+        if params.rescheduling:
+            if times := context.progress.new_times.get(occurrence.event):
+                body = msgspec.structs.replace(params.rescheduling, starts_at=times[0], ends_at=times[1])
+                await send("POST", f"{path}/reschedule", body)
+            return bool(times)
+        own = await self._body_of(series, occurrence.event)
+        updated = overwriting = _updated_fields(context, occurrence.at, own)
+        if own_fields := context.progress.own_fields.get(occurrence.event):
+            updated = _updated_fields(context, occurrence.at, own, own_fields)
+        if view.event.spec.postponed_ms:
+            updated = {name: value for name, value in updated.items() if name not in TIME_FIELDS}
+        if patch := replacing_patch({name: own.get(name) for name in updated}, updated):
+            if "form" in patch:
+                patch["form"]["version"] = max(updated["form"]["version"], own["form"]["version"] + 1)
+            if params.full_refund is False:  # by default the API offers a full refund when an event moves
+                offer = view.event.spec.full_refund
+                patch["full_refund_until"] = None if offer is None else format_timestamp(offer.until_ms)
+            await send("PATCH", path, patch | (params.announcement or {}))
+        return any(updated[name] == overwriting[name] for name in NOTIFIED_FIELDS.intersection(updated))
+
+    async def _cancel(self, context: UpdateContext, occurrence: Occurrence, *, cancelled: bool) -> None:
+        """Cancel an occurrence unless it is already `cancelled`, and refund it if requested. Raises
+        `Problem`."""
+        path = f"/v1/events/{occurrence.event}"
+        refunds = context.params.refund
+        if refunds:
+            await self._suppress_refund_mails(context, occurrence.event)
+        if not cancelled:
+            await self._requests.send(
+                context, "POST", f"{path}/cancel", item_key=f"cancel-{occurrence.number}"
+            )
+        if refunds:
+            body = {"action": "return_money", "at_once": True}
+            if context.params.keep_donations:
+                body |= {"action": "return_part", "percent": 100}
+            await self._requests.send(
+                context, "POST", f"{path}/actions", body, item_key=f"refund-{occurrence.number}"
+            )
+
+    async def _suppress_refund_mails(self, context: UpdateContext, event: str) -> None:
+        """Suppress the individual mails about online refunds for this event: the combined mail announces
+        them."""
+        async for page in registration_pages(self._queries, Filter(event, ACTIVE)):
+            await context.throttle()
+            for registration in page:
+                if not (context.params.keep_donations and registration.is_donation):
+                    await self._refund_mails.suppress_refund_mail(context.organizer, registration)
+
+
+def _source_of(series: Series, event: str) -> Occurrence:
+    if (source := series.occurrence_of(event)) is None:
+        raise invalid_body(FieldFault("/event", "no_date"))
+    return source
+
+
+def _start_before(event: Event, new_start: str) -> str:
+    """Return an occurrence's start before its move to `new_start`, which may have happened already."""
+    moved_from = event.spec.series.moved_from if event.spec.series else None
+    return moved_from if moved_from and event.spec.starts_local == new_start else event.spec.starts_local
+
+
+def _select(action: What, affected: Sequence[AffectedOccurrence], inclusion: Inclusion) -> list[int]:
+    """The numbers of the occurrences to update."""
+    return [
+        occurrence.number
+        for occurrence, _, is_edited in affected
+        if action is What.CANCEL or not is_edited or occurrence.event in inclusion.also
+    ]
+
+
+def _updated_fields(
+    context: UpdateContext, planned_start: str, own: Mapping[str, Any], own_fields: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Return the values that the update gives to the request body `own`; None removes a field."""
+    params, source = context.params, context.progress.source_fields
+    base = params.merge_base or source
+    offset = time_between(base["starts_at"], own["starts_at"])
+    has_moved_as_a_whole = offset == time_between(base["ends_at"], own["ends_at"])
+    if not (has_moved_as_a_whole and TIME_FIELDS.isdisjoint(params.fields)):
+        offset = time_between(context.progress.source_at, planned_start)
+    after = shifted_body(source, offset)
+    before = shifted_body(base, offset) if params.merge_base else own
+    updated = {}
+    for name in params.fields:
+        merge = merged_hall if name == "hall" else merged
+        updated[name] = merge(before.get(name), after.get(name), own.get(name), keeps_own=name in own_fields)
+    return updated
+
+
+def _updated_template(context: UpdateContext, series: Series) -> dict[str, Any]:
+    """A change that fits only the source's own edits is left out, or no more dates could be created."""
+    updated = series.template | _updated_fields(context, series.model, series.template)
+    spec = spec_of_body({name: value for name, value in updated.items() if value is not None})
+    return series.template if check_spec(spec) else body_of_spec(spec)
+
+
+def _is_later(occurrence: Occurrence, other: Occurrence) -> bool:
+    """Compare two occurrences by their actual start, which is the order that organizers see."""
+    return (occurrence.starts, occurrence.at) > (other.starts, other.at)
+
+
+def _is_in_range(candidate: Occurrence, first: Occurrence, action: What) -> bool:
+    """Return whether an update that starts at `first` covers `candidate`.
+
+    A change also covers occurrences scheduled after `first`, because it may have moved `first` past them.
+    """
+    if action is What.CANCEL:
+        return not _is_later(first, candidate)
+    return candidate.at > first.at or (candidate.starts > first.at and _is_later(candidate, first))
+
+
+def _ended_before(series: Series, dates: Sequence[Occurrence], occurrence: Occurrence) -> Series:
+    """End the recurrence at an occurrence, but keep all that take place before it."""
+    # The recurrence is cut by planned times (`at`). An occurrence that was planned later but moved before
+    # this one must survive, so the cut lies just after its planned time.
+    ends = [
+        f"{datetime.fromisoformat(earlier.at) + timedelta(minutes=1):{LOCAL_TIME_FORMAT}}"
+        for earlier in dates
+        if _is_later(occurrence, earlier)
+    ]
+    calendar = truncate_recurrence(series.calendar, max([occurrence.at, *ends]), series.zone)
+    return msgspec.structs.replace(series, calendar=calendar)
+
+
+def _cancelled_by_series(view: EventView) -> bool:
+    """Whether an occurrence was cancelled by an update of its series."""
+    series = view.event.spec.series
+    # `told` records what the series' combined mail announces for this event.
+    by_series = series is not None and series.told in (
+        SeriesAnnouncement.CANCELLATION,
+        SeriesAnnouncement.REFUNDS,
+    )
+    return by_series and view.event.status is EventStatus.CANCELLED
+
+
+def _cancellation_kind(params: SeriesUpdateParams) -> SeriesAnnouncement:
+    """What the combined mail announces."""
+    return SeriesAnnouncement.REFUNDS if params.refund else SeriesAnnouncement.CANCELLATION

@@ -1,0 +1,125 @@
+"""Decides when to notify an organization of its to-do items (tasks), and when to send its sales summary.
+
+A task groups the cases of one kind: "3 refunds are owed" is one task with three cases. A notification is due
+if a task is new, has new cases, has been open for long, or is near its deadline. `TaskNotifier` stores the
+state between calls.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.waitlist_promotion import counted_pools
+from veltrix.features.tasks.kinds import Notify, Task
+from veltrix.features.tasks.task_list import TaskListing
+from veltrix.ports.queries import EventView
+
+
+class LastNotification(msgspec.Struct):
+    """The last notification of an open task."""
+
+    event: str
+    at_ms: int
+    cases: frozenset[str]
+    """The ids of the cases that were open at that time."""
+    recalled_ms: int
+    """The deadline whose reminder was already sent, or 0."""
+    is_repeat: bool = False
+    """Whether the notification was only a reminder, without new cases."""
+
+
+class Sale(msgspec.Struct):
+    """The change of an event's tickets and payments since the last summary."""
+
+    event: str
+    tickets: int
+    paid_minor: int
+
+
+class NotificationState(msgspec.Struct):
+    """The record of the notifications that an organization has received."""
+
+    tasks: dict[str, LastNotification] = {}
+    tasks_ms: int = 0
+    """The time of the last task notification."""
+    sold: dict[str, tuple[int, int]] = {}
+    """Each watched event's ticket count and amount paid at `summary_ms`, the time of the last summary."""
+    summary_ms: int = 0
+
+    def take_tasks(self, listing: TaskListing, now_ms: int) -> list[Task]:
+        """Return the tasks that are due for a notification, and mark them as notified."""
+        tasks = {task.id: task for task in listing.tasks if task.kind.spec.notify is not Notify.NEVER}
+        # Forget finished tasks. If an event's data is outdated, its unlisted tasks may still be open.
+        self.tasks = {
+            task_id: last
+            for task_id, last in self.tasks.items()
+            if task_id in tasks or last.event in listing.outdated_events or not listing.has_all_events
+        }
+        if now_ms < self.tasks_ms + limits.TASK_BATCH_MS:
+            return []
+        due_tasks = [
+            task for task in tasks.values() if _is_notification_due(task, self.tasks.get(task.id), now_ms)
+        ]
+        for task in due_tasks:
+            reminded_deadline_ms = task.deadline_ms if task.is_near_deadline(now_ms) else 0
+            is_repeat = task.id in self.tasks and self.tasks[task.id].cases.issuperset(task.cases)
+            self.tasks[task.id] = LastNotification(
+                task.event, now_ms, frozenset(task.cases), reminded_deadline_ms, is_repeat
+            )
+            self.tasks_ms = now_ms
+        return due_tasks
+
+    def take_sales(self, listing: TaskListing, zone: str, now_ms: int) -> list[Sale]:
+        """Return the sales since the last summary and record the new totals, at most once each morning.
+
+        The first call only records the totals.
+        """
+        # Wait until the totals of every event have been computed at least once.
+        has_all_totals = all(snapshot.counted_ms for snapshot in listing.snapshots.values())
+        if not has_all_totals or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
+            return []
+        sales = []
+        earlier, self.sold = self.sold, {}
+        for event, snapshot in listing.snapshots.items():
+            view = listing.views[event]
+            after = self.sold[event] = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
+            # The totals of an ended event are forgotten. If it resumes, its former sales are no news.
+            has_moved = view.event.created_ms < self.summary_ms < view.event.moves.rescheduled_ms
+            before = earlier.get(event, after if has_moved else (0, 0))
+            # Report nothing on the first call, or for an event that had ended by the last summary.
+            if after != before and 0 < self.summary_ms < view.event.spec.effective_end_ms():
+                sales.append(Sale(event, after[0] - before[0], after[1] - before[1]))
+        self.summary_ms = now_ms
+        return sorted(
+            sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.planned_start_ms())
+        )
+
+
+def occupancy(view: EventView) -> tuple[int, int]:
+    """Return the taken seats and the capacity of the event's ticket pools, without add-ons."""
+    ticket_types = view.event.spec.categories
+    keys = set(
+        counted_pools(ticket_type.pools for ticket_type in ticket_types if ticket_type.addon_to is None)
+    )
+    pools = [pool for pool in view.pools if pool.key in keys]
+    return sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools)
+
+
+def _is_notification_due(task: Task, last: LastNotification | None, now_ms: int) -> bool:
+    """Return whether a task is due for a notification. New cases are batched while earlier ones are open."""
+    if last is None or (task.is_near_deadline(now_ms) and last.recalled_ms != task.deadline_ms):
+        return True
+    if last.cases.issuperset(task.cases):
+        can_wait = last.is_repeat or task.deadline_ms > now_ms  # a deadline has its own reminder
+        return now_ms - last.at_ms >= (limits.TASK_REPEAT_MS if can_wait else limits.TASK_FIRST_REPEAT_MS)
+    return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + limits.TASK_GROWTH_MS
+
+
+def _next_morning_ms(after_ms: int, zone: str) -> float:
+    after = datetime.fromtimestamp(after_ms / 1000, ZoneInfo(zone))
+    morning = after.replace(hour=limits.SUMMARY_HOUR, minute=0, second=0, microsecond=0)
+    return (morning if morning > after else morning + timedelta(days=1)).timestamp() * 1000

@@ -1,0 +1,44 @@
+"""Selects the events that may have tasks, so that the task list never reads an organizer's whole past."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from veltrix.domain import limits
+from veltrix.features.registrations.order_rows.reader import OrderRows
+from veltrix.foundation.records.restores import RestoreStore
+from veltrix.ports.event_query import FINISHED, PUBLISHED, UPCOMING, EventOrder, EventQuery
+from veltrix.ports.paging import find_events, recent_events
+from veltrix.ports.queries import EventView
+from veltrix.ports.registration import Ports
+
+
+@dataclass(frozen=True)
+class WatchedEvents:
+    ports: Ports
+    orders: OrderRows
+    restores: RestoreStore
+
+    async def find(self, organizer: str, with_tasks: Collection[str]) -> tuple[list[EventView], bool]:
+        """Return the events by id, and whether the list is complete.
+
+        It has the upcoming events, those that have just ended, those whose orders need attention, and the
+        events `with_tasks` that are already known.
+        """
+        queries, now_ms = self.ports.queries, self.ports.clock.now_ms()
+        needing_attention, is_complete = await self.orders.events_needing_attention(organizer)
+        views = {
+            view.event.id: view
+            for query in (
+                EventQuery(organizer, UPCOMING),
+                EventQuery(organizer, FINISHED, ends_after_ms=now_ms - limits.TASK_WATCHED_MS),
+                EventQuery(organizer, PUBLISHED, EventOrder.ID, ids={*needing_attention, *with_tasks}),
+            )
+            async for view in find_events(queries, query)
+        }
+        if (restore := await self.restores.last()) and now_ms < restore.holds_until_ms:
+            # The events of the backup's time may have lost bank statements and invoices.
+            for view in await recent_events(queries, EventQuery(organizer, FINISHED), restore.backup_ms):
+                views[view.event.id] = view
+        return [views[event] for event in sorted(views)], is_complete

@@ -1,0 +1,28 @@
+"""Encrypts small values for use in URLs."""
+
+from __future__ import annotations
+
+import base64
+from typing import TypeVar
+
+import msgspec
+
+from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret, encrypt_secret
+
+_T = TypeVar("_T")
+
+
+def encrypt_token(value: object, key: bytes, nonce: bytes, owner: str, purpose: str) -> str:
+    ciphertext = encrypt_secret(msgspec.msgpack.encode(value), key, nonce, owner, purpose)
+    return base64.urlsafe_b64encode(ciphertext).decode().rstrip("=")
+
+
+def decrypt_token(
+    text: str, decoder: msgspec.msgpack.Decoder[_T], key: bytes, owner: str, purpose: str
+) -> _T | None:
+    """Decrypt the result of `encrypt_token`, or return None if the text is invalid."""
+    try:
+        ciphertext = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+        return decoder.decode(decrypt_secret(ciphertext, key, owner, purpose))
+    except (DecryptionError, msgspec.DecodeError, ValueError):
+        return None

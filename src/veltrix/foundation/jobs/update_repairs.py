@@ -1,0 +1,72 @@
+"""Runs a repair of what release 1.1.0 has stored, once all partitions have left the rules of that release.
+
+None of its processes writes any more by then. An interrupted repair begins again, so it must do only what is
+still missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.rules_versions import Fix, Since
+from veltrix.foundation.jobs.due_work import DueWork, Retries, was_claimed_within
+from veltrix.foundation.jobs.stalls import WorkKind
+from veltrix.foundation.records.fact_reader import Throttle
+from veltrix.foundation.records.store import Record, RecordStore
+from veltrix.ports.registration import Ports
+
+_NO_ORGANIZER: Final = ""
+_NEVER: Final = 0
+
+
+class _LeaseLost(Exception):
+    """The repair was requested again, or another process has taken it over."""
+
+
+class UpdateRepair:
+    """Calls `repair` with a function that it must await between its steps."""
+
+    def __init__(
+        self,
+        kind: WorkKind,
+        requests: RecordStore[int],
+        repair: Callable[[Throttle], Awaitable[None]],
+        ports: Ports,
+        retries: Retries,
+        create_throttle: Callable[[], Throttle],
+    ) -> None:
+        self._queries = ports.queries
+        self._clock = ports.clock
+        self._requests = requests
+        self._repair = repair
+        self._create_throttle = create_throttle
+        self.work = DueWork(kind, requests, self._step, retries)
+
+    async def schedule(self, rules_version: int) -> None:
+        """Request the repair, after a partition with a past has adopted this rules version."""
+        if rules_version >= Since.STORED_VAT:
+            now_ms = self._clock.now_ms()
+            await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
+            self.work.wake()
+
+    async def _step(self, record: Record[int]) -> None:
+        throttle = self._create_throttle()
+
+        async def pause() -> None:
+            """Leave time for requests, and renew the lease."""
+            nonlocal record
+            await throttle()
+            if not was_claimed_within(record, limits.WORK_LEASE_S / 10, self._clock.now_ms()):
+                if (renewed := await self.work.claim(record)) is None:
+                    raise _LeaseLost
+                record = renewed
+
+        await self._queries.sync_reads()  # a former database primary may lack the newest facts
+        versions = {head.rules_version for head in await self._queries.heads()}
+        with suppress(_LeaseLost):
+            if Fix.VAT_CORRECTIONS.since not in versions:  # such a partition requests the repair again
+                await self._repair(pause)
+            await self._requests.change(record, record.value, due_ms=_NEVER)

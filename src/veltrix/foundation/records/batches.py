@@ -1,0 +1,13 @@
+"""Divides the decryption of many values."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final, TypeVar
+
+T = TypeVar("T")
+_BATCH_SIZE: Final = 100
+"""Registrations decrypted without a pause: a few milliseconds of work."""
+
+
+def small_batches(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Return batches small enough to decrypt without blocking the event loop."""
+    return (items[start : start + _BATCH_SIZE] for start in range(0, len(items), _BATCH_SIZE))

@@ -1,0 +1,48 @@
+"""Remembers which member added an API key, a webhook endpoint or a member, which outlast a membership."""
+
+from __future__ import annotations
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain.credentials import Signer
+from veltrix.foundation.records.store import RecordStore
+from veltrix.ports.access import ApiKey
+from veltrix.ports.registration import Ports
+
+
+class Creators:
+    """Whatever a key creates belongs to the key's own creator, even after the key is revoked."""
+
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self._clock = ports.clock
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "creator", str)
+        self._sponsors = RecordStore(ports.documents, signer, ports.entropy, "sponsors", tuple[str, ...])
+
+    async def member_behind(self, caller: ApiKey) -> str | UnsetType:
+        """Return the id of the calling member, or of the member who created the calling key."""
+        return caller.id if caller.is_member else await self.find(caller.organizer, caller.id)
+
+    async def find(self, organizer: str, resource_id: str) -> str | UnsetType:
+        """Return the creator's id. Resources from the command line or from before 1.1.0 have none."""
+        record = await self._records.get(organizer, resource_id)
+        return UNSET if record is None else record.value
+
+    async def sponsors_behind(self, caller: ApiKey) -> tuple[str, ...]:
+        """Return the sponsors of the calling session, or of the session that created the calling key."""
+        return caller.sponsors if caller.is_member else await self.sponsors(caller.organizer, caller.id)
+
+    async def sponsors(self, organizer: str, resource_id: str) -> tuple[str, ...]:
+        """Return the owners who could have acted in the creator's name, with their sign-in links."""
+        record = await self._sponsors.get(organizer, resource_id)
+        return () if record is None else record.value
+
+    async def add(self, caller: ApiKey, resource_id: str) -> None:
+        now_ms = self._clock.now_ms()
+        if sponsors := await self.sponsors_behind(caller):
+            await self._sponsors.add(self._sponsors.new(caller.organizer, resource_id, sponsors, now_ms))
+        if member := await self.member_behind(caller):
+            await self._records.add(self._records.new(caller.organizer, resource_id, member, now_ms))
+
+    async def remove(self, organizer: str, resource_id: str) -> None:
+        await self._records.remove(organizer, resource_id)
+        await self._sponsors.remove(organizer, resource_id)

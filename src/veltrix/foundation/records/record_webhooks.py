@@ -1,0 +1,114 @@
+"""Queues webhooks about records that are stored outside the log, such as series, disputes and invitations.
+
+Each webhook is stored as an admin action (a task for the notification service). The calling feature keeps a
+change in its record as pending until the webhook is queued. A crash therefore only repeats the call to
+`queue`, which is idempotent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from hashlib import blake2b
+from typing import Final
+
+import msgspec
+
+from veltrix.domain.rules_versions import Since
+from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, RecordChange
+from veltrix.foundation.records.change_log import RecordChangeLog
+from veltrix.foundation.records.notes import NoteChange
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.queries import Queries
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+
+_LISTED_KINDS: Final = ("dispute.", "note.", "refund.", "series.")
+"""Prefixes of the kinds that also appear in GET /v1/changes. Other kinds are only sent as webhooks."""
+
+
+def required_rules_version(kind: str) -> int:
+    """Return the rules version (the deployment's feature level) that webhooks of this kind require.
+
+    Processes of older releases cannot read their admin actions.
+    """
+    if kind == ChangeKind.NOTE_CHANGED:
+        return Since.NOTE_CHANGES
+    return Since.TASK_WEBHOOKS if kind == ChangeKind.TASKS_WAITING else Since.RECORD_WEBHOOKS
+
+
+class RecordWebhooks:
+    def __init__(
+        self, queries: Queries, clock: Clock, notification: NotificationPorts, change_log: RecordChangeLog
+    ) -> None:
+        self._change_log = change_log
+        self._queries = queries
+        self._clock = clock
+        self._settings = notification.notification_settings
+
+    async def endpoints_for(self, organizer: str, *kinds: ChangeKind) -> list[str]:
+        """Return the ids of the enabled endpoints that subscribe to one of these kinds."""
+        endpoints = await self._settings.endpoints(organizer)
+        return [
+            endpoint.id for endpoint in endpoints if endpoint.enabled and not endpoint.kinds.isdisjoint(kinds)
+        ]
+
+    async def queue(self, kind: ChangeKind, subject: str, idempotency_key: str, data: ChangeData) -> None:
+        """Queue a webhook about the record with the id `subject` for all subscribed endpoints.
+
+        The idempotency key distinguishes changes of the same record.
+        """
+        await self.queue_all(data.organizer, kind, {subject: data}, idempotency_key)
+
+    async def queue_note(self, organizer: str, change: NoteChange) -> None:
+        """Report a version of a note once, unless older processes could not read the change.
+
+        Call this for an unchanged note too, so that a retry completes an interrupted request.
+        """
+        if change.number and not change.erased and await self._is_supported(ChangeKind.NOTE_CHANGED):
+            data = ChangeData(organizer, change.event)
+            await self.queue(ChangeKind.NOTE_CHANGED, change.registration, str(change.number), data)
+
+    async def queue_all(
+        self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], idempotency_key: str = ""
+    ) -> None:
+        """Queue webhooks for several changes, which are keyed by record id.
+
+        No webhook is queued until the deployment, as seen on partition 0, has the required rules version.
+        """
+        if not changes:
+            return
+        record_changes = [
+            RecordChange(
+                blake2b(f"{kind} {subject} {idempotency_key}".encode(), digest_size=16).hexdigest(),
+                kind,
+                subject,
+                data,
+            )
+            for subject, data in changes.items()
+        ]
+        if kind.startswith(_LISTED_KINDS):
+            for change in record_changes:
+                await self._change_log.append(change)
+        endpoint_ids = await self.endpoints_for(organizer, kind)
+        if not endpoint_ids or not await self._is_supported(kind):
+            return
+        actions = list[AdminAction]()
+        now_ms = self._clock.now_ms()
+        for change in record_changes:
+            payload = msgspec.json.encode(change)
+            actions += [
+                AdminAction(
+                    AdminActionKind.WEBHOOK,
+                    organizer,
+                    now_ms,
+                    target=target,
+                    payload=payload,
+                    request=f"{change.id} {target}",
+                )
+                for target in endpoint_ids
+            ]
+        await self._settings.add_actions(actions)
+
+    async def _is_supported(self, kind: ChangeKind) -> bool:
+        partition_head = await self._queries.head(0)
+        return partition_head is not None and partition_head.rules_version >= required_rules_version(kind)

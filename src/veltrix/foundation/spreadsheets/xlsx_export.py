@@ -1,0 +1,75 @@
+"""Creates .xlsx workbooks for exports and reports: streams the rows to a separate process (`xlsx_writer.py`),
+which writes the file."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from typing import Any, BinaryIO, Final, NamedTuple
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.formats.formatting.sanitizing import sanitize_multiline
+from veltrix.foundation.spreadsheets.exported_columns import AMOUNT_COLUMNS, DAY_PREFIX
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
+from veltrix.foundation.web.problems import Problem
+from veltrix.observability.logging import get_logger
+from veltrix.ports.isolation import Isolation, Limits, TaskFailed
+
+_log = get_logger("registration")
+
+XLSX: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
+_CHUNK_BYTES: Final = 256 * 1024
+_LIMITS: Final = Limits(
+    limits.SPREADSHEET_MEMORY_MAX_BYTES,
+    limits.SPREADSHEET_WRITE_FILE_MAX_BYTES,
+    limits.SPREADSHEET_WRITE_CPU_S,
+    limits.SPREADSHEET_WRITE_TOTAL_S,
+)
+_COLUMN_TYPES: Final = {
+    **dict.fromkeys(("seats", "version", "number"), ColumnType.NUMBER),
+    **dict.fromkeys(("hold_deadline", "decided_at", "changed_at", "checked_in_at"), ColumnType.TIME),
+    **dict.fromkeys(AMOUNT_COLUMNS, ColumnType.PRICE),
+}
+_encoder = msgspec.json.Encoder()
+
+
+class Sheet(NamedTuple):
+    """A sheet of a workbook: its columns, and its rows in pages."""
+
+    spec: SheetSpec
+    pages: AsyncIterator[list[list[Any]]]
+
+
+def export_sheet_spec(names: Iterable[str], time_zone: str) -> SheetSpec:
+    """The sheet specification for these export columns."""
+    return SheetSpec([Column(AMOUNT_COLUMNS.get(name, name), _type_of(name)) for name in names], time_zone)
+
+
+def _type_of(name: str) -> ColumnType:
+    return ColumnType.TIME if name.startswith(DAY_PREFIX) else _COLUMN_TYPES.get(name, ColumnType.TEXT)
+
+
+async def write_workbook(isolation: Isolation, *sheets: Sheet) -> BinaryIO:
+    """Write the sheets and return the open file, which the caller must close. Raises `Problem`."""
+
+    async def content() -> AsyncIterator[bytes]:
+        for sheet in sheets:
+            yield _encoder.encode(sheet.spec) + b"\n"
+            async for page in sheet.pages:
+                yield b"".join([_encoder.encode(list(map(_clean_cell, row))) + b"\n" for row in page])
+
+    try:
+        return await isolation.run(write_export, content(), _LIMITS)
+    except TaskFailed as error:
+        _log.warning("spreadsheet_not_written", error=str(error))
+        raise Problem("unavailable") from None
+
+
+def _clean_cell(value: Any) -> Any:
+    return sanitize_multiline(value) if isinstance(value, str) else value  # spreadsheets display soft hyphens
+
+
+async def chunks(file: BinaryIO) -> AsyncGenerator[bytes, None]:
+    while part := file.read(_CHUNK_BYTES):
+        yield part

@@ -1,0 +1,1 @@
+"""Sets up one server, or the hosts of a cluster."""

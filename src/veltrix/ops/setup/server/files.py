@@ -1,0 +1,75 @@
+"""Writes the files of `veltrix setup`, and keeps those that the operator has written or edited.
+
+The first line of each file has the checksum of the other lines, which reveals an edit.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Iterator
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+from veltrix.adapters.sqlite.durable_files import write_durably
+from veltrix.ops.setup.server.steps import Step
+
+EXAMPLE_DOMAIN: Final = "tickets.example.org"
+EXAMPLE_UPSTREAM: Final = "127.0.0.1:8080"
+_CHECKSUMS_OF_1_0_0: Final = {
+    "Caddyfile": "8a61af65f7ee5589",
+    "directories.conf": "024195a7535b2381",
+    "veltrix.service": "f3de665e3a7956a0",
+    "veltrix-backup.service": "d917f43b41e0fb43",
+    "veltrix-backup.timer": "8bb8c10f0aad16d4",
+}
+"""Release 1.0.0 wrote no checksums into its files. These are the checksums of its templates."""
+
+
+def file_steps(path: Path, text: str, *, overwrite: bool = False) -> Iterator[Step]:
+    """Bring a file up to date. Beside an edited file, propose `text` if the edit began from another text."""
+    existing = path.read_text("utf-8", "replace") if path.exists() else None
+    header = _header(text)
+    if existing and header in existing:
+        return
+    if overwrite or existing is None or existing == text or _is_unedited(path.name, existing):
+        yield Step(f"Write {path}", partial(write_file, path, header + text))
+    else:
+        proposal = path.with_name(f"{path.name}.veltrix")
+        yield Step(
+            f"Keep your {path}. Merge {proposal} into it yourself, including the first line",
+            partial(write_file, proposal, header + text),
+        )
+
+
+def write_file(path: Path, text: str, group: str = "") -> None:
+    """Write a file that is readable by its owner and `group`, or by everybody if no group is given."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_durably(path.resolve(), text.encode())
+    if group:
+        shutil.chown(path, group=group)
+    path.chmod(0o640 if group else 0o644)
+
+
+def _is_unedited(name: str, text: str) -> bool:
+    body = text.partition("\n")[2]
+    return text == _header(body) + body or _checksum(_template_of(text)) == _CHECKSUMS_OF_1_0_0.get(name)
+
+
+def _template_of(text: str) -> str:
+    """Take out the values that release 1.0.0 filled in. The Caddyfile repeats them in its comments."""
+    if values := re.search(r'public_url = "https://(\S+)".* /tickets\* (\S+)', text, re.DOTALL):
+        text = re.sub(re.escape(values[1]) + r'(?="| \{)', EXAMPLE_DOMAIN, text)
+        return text.replace(values[2], EXAMPLE_UPSTREAM)
+    # Only the first writable path counts, because the operator may have added the others.
+    return re.sub(r'="-[^"]+"', "=", text)
+
+
+def _header(text: str) -> str:
+    return f"# veltrix setup replaces this file unless you edit it. Checksum: {_checksum(text)}\n"
+
+
+def _checksum(text: str) -> str:
+    return sha256(text.encode()).hexdigest()[:16]

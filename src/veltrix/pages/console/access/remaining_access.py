@@ -1,0 +1,207 @@
+"""Finds the keys, links, webhooks and accounts that a removed or demoted member could still use."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Literal, NamedTuple
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.features.door.access import DoorLinkList
+from veltrix.features.messaging.webhook_endpoints import EndpointPage
+from veltrix.features.organizers.api_keys import ApiKeyOut, ApiKeyPage
+from veltrix.foundation.records.store import Record
+from veltrix.foundation.schemas.events import EventPage
+from veltrix.pages.console.access.identities import Identities, LinkedAccount
+from veltrix.pages.console.access.member_operations import MemberOut, MemberPage
+from veltrix.pages.console.access.passkeys import Passkey, Passkeys
+from veltrix.pages.console.common.api import MemberApi
+from veltrix.pages.console.common.sessions import SignIns
+from veltrix.pages.site.event.event_previews import PreviewOut
+from veltrix.ports.members import Member, Role
+
+
+class RemainingAccess(NamedTuple):
+    kind: Literal["key", "link", "preview", "webhook", "passkey", "identity", "session"] | Role
+    """A role stands for another member's account."""
+    path: str
+    """The resource's path in the API. A credential has its kind and id instead."""
+    label: str
+    created_by: str | UnsetType
+    event: str = ""
+    key: ApiKeyOut | None = None
+    sponsors: Sequence[str] = ()
+    remove: Callable[[], Awaitable[object]] | None = None
+    """Removes a credential, which the API does not offer."""
+    is_unused: bool = False
+    """Whether an account has no session, passkey or linked account, like an unaccepted invitation."""
+
+    @property
+    def fingerprint(self) -> str:
+        """A short name, with which the review's form remembers what it listed."""
+        return hashlib.blake2b(self.path.encode(), digest_size=6).hexdigest()
+
+    def is_preselected(self, member_id: str, reviewer_id: str) -> bool:
+        """Select what the member may have made, except accounts in use and the reviewer's credentials."""
+        if self.kind == "session":
+            return True
+        is_used_account = isinstance(self.kind, Role) and not self.is_unused
+        if is_used_account or (self.remove and self.created_by == reviewer_id):
+            return False
+        return member_id in (self.created_by, *self.sponsors)
+
+    async def revoke(self, api: MemberApi) -> None:
+        if self.remove:
+            await self.remove()
+        elif self.kind == "webhook":  # unlike a deletion, this can be undone
+            await api.patch(self.path, {"enabled": False})
+        else:
+            await api.delete(self.path)
+
+
+async def remaining_access(
+    api: MemberApi,
+    reviewer_id: str,
+    member: MemberOut,
+    role: str,
+    events: Sequence[str],
+    credentials: list[RemainingAccess],
+) -> list[RemainingAccess]:
+    """Return what to review if the member gets this role and these events, or is removed (no role)."""
+    roles = [*Role, ""]
+    loses_role = role in roles[roles.index(member.role) + 1 :]
+    loses_events = bool(events) and not (member.events and set(member.events) <= set(events))
+    if not loses_role and not loses_events:
+        return []
+    found = await _keys(api)
+    if role != Role.MANAGER or loses_events:
+        found += await _links(api) + await _webhooks(api)
+    if role in (Role.DOOR, "") or loses_events:
+        found += await _previews(api)
+    team = (await api.read(MemberPage, "/v1/members")).items
+    origins: set[str | UnsetType] = {member.id}
+    if member.role is Role.OWNER:  # An unknown or former creator could be this owner or an invitee.
+        origins |= {access.created_by for access in found} | {other.created_by for other in team}
+        origins -= {other.id for other in team if other.id != member.id}
+    # Each invitee could be the member's second account.
+    invitees = _invitees(origins, [other for other in team if other.id not in (member.id, reviewer_id)])
+    creators = {UNSET, *origins, *(invitee.id for invitee in invitees)}
+    # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
+    has_managed = member.role in (Role.OWNER, Role.MANAGER)
+    return [
+        *(
+            access
+            for access in found
+            if creators & {access.created_by, *access.sponsors} or (has_managed and access.kind != "key")
+        ),
+        *(access for access in credentials if creators.intersection(access.sponsors)),
+        *(_account(invitee, credentials) for invitee in invitees),
+    ]
+
+
+async def untraced_sessions(
+    members: Sequence[Member], sign_ins: SignIns, own_session: str
+) -> list[RemainingAccess]:
+    """Return the sessions that may have begun with any owner's link, except the reviewer's current one."""
+    found = []
+    for member in members:
+        profile = sign_ins.profile(member)
+        name = profile.name or profile.email
+        for session in await sign_ins.sessions(member.id):
+            if session.sponsors is None and session.token != own_session:
+                end = partial(sign_ins.members.end_session, session.token)
+                found.append(RemainingAccess("session", f"session/{session.token}", name, UNSET, remove=end))
+    return found
+
+
+async def credentials_of(
+    members: Sequence[Member], passkeys: Passkeys, identities: Identities
+) -> list[RemainingAccess]:
+    """Return the members' passkeys, and their accounts for single sign-on."""
+    found = []
+    for member in members:
+        found += [
+            _credential("passkey", passkey, partial(passkeys.remove, member, passkey.id))
+            for passkey in await passkeys.for_member(member)
+        ]
+        found += [
+            _credential("identity", account, partial(identities.unlink, member, account.id))
+            for account in await identities.for_member(member)
+        ]
+    return found
+
+
+def _credential(
+    kind: Literal["passkey", "identity"],
+    record: Record[Passkey] | Record[LinkedAccount],
+    remove: Callable[[], Awaitable[None]],
+) -> RemainingAccess:
+    value, member_id = record.value, record.document.about
+    return RemainingAccess(
+        kind, f"{kind}/{record.id}", value.name, member_id, sponsors=value.sponsors, remove=remove
+    )
+
+
+def _invitees(inviters: set[str | UnsetType], team: list[MemberOut]) -> list[MemberOut]:
+    """Return the members whom the inviters invited, directly or through other members."""
+    invitees = []
+    while invited := [member for member in team if inviters & {member.created_by, *(member.sponsors or ())}]:
+        invitees += invited
+        inviters = {member.id for member in invited}
+        team = [member for member in team if member.id not in inviters]
+    return invitees
+
+
+def _account(member: MemberOut, credentials: list[RemainingAccess]) -> RemainingAccess:
+    label = " · ".join(filter(None, (member.name, member.email)))
+    return RemainingAccess(
+        member.role,
+        f"/v1/members/{member.id}",
+        label,
+        member.created_by,
+        sponsors=member.sponsors or (),
+        is_unused=not member.seen_at and all(access.created_by != member.id for access in credentials),
+    )
+
+
+async def _keys(api: MemberApi) -> list[RemainingAccess]:
+    keys = await api.read(ApiKeyPage, "/v1/keys")
+    return [
+        RemainingAccess(
+            "key", f"/v1/keys/{key.id}", key.label, key.created_by, key=key, sponsors=key.sponsors or ()
+        )
+        for key in keys.items
+    ]
+
+
+async def _links(api: MemberApi) -> list[RemainingAccess]:
+    return [
+        RemainingAccess(
+            "link", f"/v1/events/{link.event}/doors/{link.id}", link.label, link.created_by, link.event
+        )
+        for link in (await api.read(DoorLinkList, "/v1/doors")).items
+    ]
+
+
+async def _previews(api: MemberApi) -> list[RemainingAccess]:
+    """Return the drafts' preview links. The whole team shares each link, so it has no creator."""
+    previews = []
+    cursor: str | None = ""
+    while cursor is not None:
+        drafts = await api.read(EventPage, "/v1/events", status="draft", cursor=cursor)
+        for draft in drafts.items:
+            path = f"/v1/events/{draft.id}/preview"
+            if (await api.read(PreviewOut, path)).url:
+                previews.append(RemainingAccess("preview", path, "", UNSET, draft.id))
+        cursor = drafts.next_cursor
+    return previews
+
+
+async def _webhooks(api: MemberApi) -> list[RemainingAccess]:
+    return [
+        RemainingAccess("webhook", f"/v1/endpoints/{endpoint.id}", endpoint.url, endpoint.created_by)
+        for endpoint in (await api.read(EndpointPage, "/v1/endpoints")).items
+        if endpoint.enabled
+    ]

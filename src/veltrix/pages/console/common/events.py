@@ -1,0 +1,194 @@
+"""Helpers that read events and related data from the API for console pages.
+
+In the API, `categories` are ticket types, and the payment provider `practice` stands for test mode.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.domain.events.event import Text
+from veltrix.domain.events.questions import YES_OR_NO
+from veltrix.domain.rescheduling import has_just_ended
+from veltrix.domain.rules_versions import Fix
+from veltrix.features.events.operations import has_ended_finally
+from veltrix.features.payments.online.accounts import AccountOut
+from veltrix.features.registrations.lists import RegistrationPage
+from veltrix.features.registrations.summaries import EventSummary
+from veltrix.formats.formatting.venues import Attendance, attendance_with
+from veltrix.foundation.schemas.events import CategoryOut, EventOut, QuestionOut
+from veltrix.foundation.schemas.payment_methods import TextOut
+from veltrix.foundation.schemas.registration_responses import RegistrationOut
+from veltrix.foundation.web.problems import Problem
+from veltrix.pages.console.common.pages import Visitor
+from veltrix.pages.console.common.ticket_types import step_groups, ticket_types
+
+_LISTED_TITLES_MAX: Final = 4
+
+
+async def read_event(visitor: Visitor) -> EventOut:
+    """Read the event in the request path. Raises `Problem` unknown_event for another organizer's event.
+
+    `series` is cleared if the series was dissolved or the member may not access it.
+    """
+    event = await visitor.api.read(EventOut, f"/v1/events/{visitor.event_id}")
+    if event.organizer != visitor.member.organizer:
+        raise Problem("unknown_event")
+    series = event.series
+    reader = visitor.console.series_reader
+    if series and not (visitor.api.sees(series) and await reader.exists(event.organizer, series)):
+        event.series = None
+    visitor.navigation.may_revive = event.status == "ended" and await _may_revive(visitor, event.id)
+    return event
+
+
+async def _may_revive(visitor: Visitor, event_id: str) -> bool:
+    console, now_ms = visitor.console, visitor.fmt.now_ms
+    view = await console.queries.event(event_id)
+    if view is None or await has_ended_finally(console.queries, view.event, now_ms):
+        return False
+    fix = Fix.RESCHEDULING if has_just_ended(view.event, now_ms, is_unattended=False) else Fix.POSTPONEMENT
+    return await console.has_rules(event_id, fix.since)
+
+
+def event_json(event: EventOut) -> dict[str, Any]:
+    """The event as plain JSON, from which merge patches and copies are built."""
+    return msgspec.json.decode(msgspec.json.encode(event), type=dict[str, Any])
+
+
+def text_of(text: TextOut, visitor: Visitor) -> str:
+    """An organizer's text in the member's language."""
+    return Text(text.default, text.values).best(visitor.language)
+
+
+def ticket_type_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """Return names by category key. The price is added if different ticket types have the same name."""
+    return _distinct_titles(visitor, event, [ticket_type.keys for ticket_type in ticket_types(event)])
+
+
+def ticket_type_filters(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """Return names by the value of the filter `category` that selects all price steps with that name."""
+    keys_by_title: dict[str, list[str]] = {}
+    for key, title in ticket_type_titles(visitor, event).items():
+        keys_by_title.setdefault(title, []).append(key)
+    return {",".join(keys): title for title, keys in keys_by_title.items()}
+
+
+def ticket_type_choices(visitor: Visitor, event: EventOut, chosen: Collection[str] = ()) -> dict[str, str]:
+    """Return the name of each of the `step_groups`, by its comma-separated keys."""
+    groups = step_groups(event, chosen)
+    titles = _distinct_titles(visitor, event, groups)
+    return {",".join(keys): titles[keys[-1]] for keys in groups}
+
+
+def price_step_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """Return names that also tell the price steps of one ticket type apart, for choosing a single step."""
+    return _distinct_titles(visitor, event, [[category.key] for category in event.categories])
+
+
+def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[str]]) -> dict[str, str]:
+    titles = {category.key: category_title(visitor, event, category) for category in event.categories}
+    counts = Counter(title for keys in key_groups for title in {titles[key] for key in keys})
+    for category in event.categories:
+        if counts[titles[category.key]] > 1:
+            titles[category.key] += (
+                f" ({visitor.fmt.money(category.price.amount_minor, category.price.currency)})"
+            )
+    return titles
+
+
+def category_title(visitor: Visitor, event: EventOut, category: CategoryOut) -> str:
+    """An extra with time slots is named after its programme items, as on tickets."""
+    items = [item for item in event.programme if item.slots and category.key in item.slots.categories]
+    if category.addon_to is None or not items:
+        return text_of(category.title, visitor)
+    names = [*dict.fromkeys(text_of(item.title, visitor) for item in items)]
+    return ", ".join(names if len(names) <= _LISTED_TITLES_MAX else [*names[:_LISTED_TITLES_MAX], "…"])
+
+
+def localize_text(text: dict[str, Any], visitor: Visitor) -> str:
+    """A text of the API in the member's language."""
+    return Text(text["default"], text["values"]).best(visitor.language)
+
+
+def is_paid(event: EventOut) -> bool:
+    """Whether any ticket type has a price."""
+    return any(ticket_type.price.amount_minor for ticket_type in event.categories)
+
+
+def languages_of(visitor: Visitor, event: EventOut) -> list[str]:
+    """Return the languages in which the event's texts are edited.
+
+    These are the languages of its title, plus the event's chosen languages or, by default, the organizer's.
+    """
+    offered = event.languages or visitor.offered_languages
+    return list(dict.fromkeys((event.title.default, *event.title.values, *offered)))
+
+
+async def payment_account(visitor: Visitor, event: EventOut) -> AccountOut | None:
+    """Return the organizer's payment provider account, if the event takes online payments.
+
+    Return None if there is no account, or if the member is restricted to certain events (`member.events`).
+    """
+    if visitor.member.events or event.payment is None or event.payment.online is None:
+        return None
+    return await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
+
+
+async def uses_test_payments(visitor: Visitor, event: EventOut) -> bool:
+    """Whether the event's online payments are in test mode."""
+    account = await payment_account(visitor, event)
+    return account is not None and account.provider == "practice"
+
+
+async def contact_names_by_id(
+    visitor: Visitor, event: str, registrations: Collection[str]
+) -> dict[str, str | None]:
+    """Return contact names by registration id."""
+    people = await registrations_by_id(visitor, event, registrations)
+    return {key: person.contact.name if person.contact else None for key, person in people.items()}
+
+
+async def registrations_by_id(
+    visitor: Visitor, event: str, registrations: Collection[str]
+) -> dict[str, RegistrationOut]:
+    if not registrations:
+        return {}
+    query = {"registrations": ",".join(sorted(set(registrations))), "limit": len(set(registrations))}
+    people = (await visitor.api.read(RegistrationPage, f"/v1/events/{event}/registrations", **query)).items
+    return {person.id: person for person in people}
+
+
+async def summary_of(visitor: Visitor, event_id: str) -> EventSummary:
+    return await visitor.api.read(EventSummary, f"/v1/events/{event_id}/summary")
+
+
+def takes_applications(event: EventOut) -> bool:
+    return event.needs_approval or any(ticket_type.needs_approval for ticket_type in event.categories)
+
+
+def count_draw_tickets(event: EventOut, totals: EventSummary) -> int:
+    """Count the tickets, excluding add-ons, that are requested in the event's pending draw (ticket
+    lottery).
+    """
+    requested = totals.draw.requested if totals.draw else {}
+    return sum(
+        requested.get(ticket_type.key, 0) for ticket_type in event.categories if ticket_type.is_for_people
+    )
+
+
+def answer_labels(visitor: Visitor, question: QuestionOut) -> dict[str, str]:
+    """The fixed answers of a question, by key."""
+    if question.kind in YES_OR_NO:
+        return {key: visitor.text["people"][key] for key in ("true", "false")}
+    return {key: text_of(label, visitor) for key, label in question.choices.items()}
+
+
+def is_hybrid(event: EventOut) -> bool:
+    """Whether the event has both a link to join and a venue to go to."""
+    venue = Text(event.venue.default, event.venue.values) if event.venue else None
+    return bool(event.join_url and attendance_with(venue, event.join_url) is Attendance.HYBRID)

@@ -1,0 +1,68 @@
+"""Computes an event's sale state and occupancy.
+
+A pool is a capacity that ticket types (`categories`) share.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+from typing import NamedTuple
+
+from veltrix.domain.waitlist_promotion import counted_pools
+from veltrix.foundation.schemas.events import CategoryOut, EventOut, Seats, WindowOut
+
+
+class Sale(NamedTuple):
+    """The state of an event's ticket sale, as shown on its status badge."""
+
+    state: str
+    """The event's status, except that an open event is `planned` before its sale and `over` after it."""
+    opens_ms: int = 0
+    """When a `planned` sale begins; otherwise 0."""
+
+
+class Occupancy(NamedTuple):
+    """The number of seats taken, and the event's capacity."""
+
+    taken: int
+    capacity: int
+
+
+def sale_of(event: EventOut, now_ms: int) -> Sale:
+    """Return the state of the event's sale at `now_ms`."""
+    if event.status != "open":
+        return Sale("postponed" if event.postponed_at else event.status)
+    # The sale is open when both a sale window of the event and the sale period of a ticket type are open.
+    windows, tickets = _periods(event.windows), _periods(_tickets(event))
+    times = {now_ms, *(opens for opens, _ in (*windows, *tickets) if opens > now_ms)}
+    for time in sorted(times):
+        if _is_open(windows, time) and _is_open(tickets, time):
+            return Sale("open") if time == now_ms else Sale("planned", round(time))
+    return Sale("over")
+
+
+def occupancy_of(event: EventOut, seats: Seats) -> Occupancy:
+    """Return the event's occupancy, ignoring add-on pools and pools that are subsets of another."""
+    keys = set(counted_pools(ticket.pools for ticket in _tickets(event)))
+    pools = [pool for pool in seats.pools if pool.key in keys]
+    return Occupancy(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
+
+
+def _tickets(event: EventOut) -> list[CategoryOut]:
+    """Return the ticket types that admit people."""
+    return [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
+
+
+def _periods(spans: Iterable[CategoryOut | WindowOut]) -> list[tuple[float, float]]:
+    """Return the (opening, closing) times in milliseconds."""
+    return [(_ms(span.opens_at, 0), _ms(span.closes_at, float("inf"))) for span in spans]
+
+
+def _is_open(periods: list[tuple[float, float]], at_ms: float) -> bool:
+    """Whether one of these periods has begun and not ended, or there are none."""
+    return not periods or any(opens <= at_ms < closes for opens, closes in periods)
+
+
+def _ms(time: str | None, default: float) -> float:
+    return default if time is None else datetime.fromisoformat(time).timestamp() * 1000

@@ -1,0 +1,72 @@
+"""Reserved seating helpers: seat labels, free seats and reusable seating plans.
+
+The API calls a seat a `spot`.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.identifiers import SERIES
+from veltrix.domain.seats.hall import Hall, parse_hall
+from veltrix.features.events.seat_availability import SpotsOut
+from veltrix.features.organizers.privacy.export_schemas import KeptSeat
+from veltrix.formats.formatting.seat_labels import reserved_seats_label
+from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.registration_responses import SeatOut
+from veltrix.pages.console.common.events import text_of
+from veltrix.pages.console.common.member_events import member_query, read_events
+from veltrix.pages.console.common.pages import Visitor
+from veltrix.ports.event_query import EventOrder, EventTrait
+
+
+def seat_labels(visitor: Visitor, tickets: Iterable[SeatOut | KeptSeat]) -> dict[str, str]:
+    return {
+        ticket.spot: reserved_seats_label([ticket.spot], visitor.language)
+        for ticket in tickets
+        if ticket.spot
+    }
+
+
+async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
+    """Return the keys of taken seats and their companion seats; empty for a whole series."""
+    if not event.hall or event.id.startswith(SERIES):
+        return set()
+    plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
+    # `plan.taken` is a bitmap with one bit per seat in plan order, the most significant bit first.
+    bits = b64decode(plan.taken)
+    hall = parse_hall(plan.hall) if plan.hall else Hall(())
+    taken = [seat for index, seat in enumerate(hall.seats.values()) if bits[index // 8] & 0x80 >> index % 8]
+    return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}
+
+
+async def free_seat_options(visitor: Visitor, event: EventOut) -> dict[str, list[tuple[str, str]]]:
+    """Return the keys and labels of the free seats, by price area."""
+    options: dict[str, list[tuple[str, str]]] = {}
+    taken = await taken_seat_keys(visitor, event)
+    for key, seat in parse_hall(event.hall).seats.items() if event.hall else ():
+        if seat.is_for_sale and key not in taken:
+            options.setdefault(seat.pool, []).append((key, reserved_seats_label([key], visitor.language)))
+    return options
+
+
+class SavedHall(NamedTuple):
+    event: str
+    label: str
+    plan: str
+
+
+async def saved_halls(visitor: Visitor) -> list[SavedHall]:
+    """Return the organizer's distinct seating plans, each labelled with an event that uses it."""
+    query = replace(await member_query(visitor), having=EventTrait.SEATING_PLAN, distinct=True)
+    halls = []
+    for event in await read_events(
+        visitor, replace(query, order=EventOrder.LATEST_START), limits.PAGE_MAX_ROWS
+    ):
+        label = f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.start, event.time_zone)}"
+        halls.append(SavedHall(event.id, label, event.hall or ""))
+    return halls

@@ -1,0 +1,68 @@
+"""Reads an event's time slots from the API. A slot row is the slots of one programme item."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from functools import cache
+from typing import NamedTuple
+
+from veltrix.foundation.schemas.events import EventOut, ProgrammeItemOut, SlotRowOut
+from veltrix.foundation.schemas.slots import SlotList, SlotOut
+from veltrix.pages.console.common.events import text_of
+from veltrix.pages.console.common.pages import Visitor
+
+
+def slot_number(slot: SlotOut) -> int:
+    return int(slot.key.rpartition("/")[2])
+
+
+def start_ms(slot: SlotOut) -> int:
+    return round(datetime.fromisoformat(slot.start_time).timestamp() * 1000)
+
+
+class SlotRowView(NamedTuple):
+    item: ProgrammeItemOut
+    settings: SlotRowOut
+    slots: list[SlotOut]
+
+    def is_closed(self, slot: SlotOut) -> bool:
+        """Whether the slot itself was cancelled, whatever became of its day."""
+        return slot_number(slot) in self.settings.closed
+
+    @property
+    def open_slots(self) -> list[SlotOut]:
+        return [slot for slot in self.slots if not self.is_closed(slot)]
+
+    @property
+    def shown_slots(self) -> list[SlotOut]:
+        """The slots that give the row its hours."""
+        return self.open_slots or self.slots
+
+    @property
+    def capacity(self) -> int:
+        """The row's places. As in `taken`, an exclusive slot counts as one booking."""
+        return sum(bool(slot.capacity) if self.settings.exclusive else slot.capacity for slot in self.slots)
+
+    @property
+    def taken(self) -> int:
+        return sum(bool(slot.taken) if self.settings.exclusive else slot.taken for slot in self.slots)
+
+
+async def read_slot_rows(visitor: Visitor, event: EventOut) -> dict[str, SlotRowView]:
+    """Return the event's non-empty slot rows, by key."""
+    rows = {item.slots.key: SlotRowView(item, item.slots, []) for item in event.programme if item.slots}
+    for slot in (await visitor.api.read(SlotList, f"/v1/events/{event.id}/slots")).items if rows else ():
+        if slot.item in rows:
+            rows[slot.item].slots.append(slot)
+    return {key: row for key, row in rows.items() if row.slots}
+
+
+def slot_names(visitor: Visitor, event: EventOut, rows: Mapping[str, SlotRowView]) -> dict[str, str]:
+    """Return a label with the title and start time of each slot, by slot key."""
+    when = cache(lambda start: visitor.fmt.when(event.actual(start), event.time_zone, short=True))
+    return {
+        slot.key: f"{text_of(row.item.title, visitor)}, {when(slot.start_time)}"
+        for row in rows.values()
+        for slot in row.slots
+    }

@@ -1,0 +1,151 @@
+"""Applies edits to translatable texts, and has the organizer review the translations of changed texts.
+
+A translation that is neither corrected nor confirmed leaves the event. The page for translations still
+lists it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from hashlib import blake2b
+from typing import Any, Final, NamedTuple
+
+from veltrix.domain import limits
+from veltrix.formats.texts import language_names
+from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.events import event_json
+from veltrix.pages.console.common.pages import Fields, Visitor
+
+_PREFIX: Final = "translation."
+
+
+class TextInJson(NamedTuple):
+    """A translatable text. `values` belongs to an event's JSON and is modified in place."""
+
+    pointer: str
+    language: str
+    values: dict[str, Any]
+
+    @property
+    def original(self) -> str:
+        return str(self.values[self.language])
+
+    @property
+    def field(self) -> str:
+        """The name of the form field. Texts with the same original share it."""
+        return f"text.{_digest(self.original)}"
+
+    def translations(self) -> list[tuple[str, str]]:
+        return [
+            (language, text) for language, text in self.values.items() if text and language != self.language
+        ]
+
+    def translate(self, language: str, translation: str) -> None:
+        """Set or remove a translation. Outside lists, a merge patch needs null for a removal."""
+        self.values[language] = translation or None
+        if not translation and any(map(str.isdigit, self.pointer.split("/"))):
+            del self.values[language]
+
+
+def texts_in(value: Any, pointer: str = "") -> Iterator[TextInJson]:
+    if (
+        isinstance(value, dict)
+        and isinstance(value.get("default"), str)
+        and isinstance(value.get("values"), dict)
+    ):
+        yield TextInJson(pointer, value["default"], value["values"])
+    elif isinstance(value, dict | list) and not pointer.endswith(("/former_choices", "/changes")):
+        for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from texts_in(child, f"{pointer}/{key}")
+
+
+def typed_text(text: str) -> str:
+    return text.strip().replace("\r\n", "\n")
+
+
+def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
+    """Apply an edit to a text's original. A new text is in `language`."""
+    if not (text := typed_text(text)):
+        return None
+    before = before or {"default": language, "values": {}}
+    return {"default": before["default"], "values": before["values"] | {before["default"]: text}}
+
+
+async def review_translations(
+    visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], stored: object = None
+) -> HttpResponse | None:
+    """Ask about the translations whose originals `patch` changes, or else apply the answers to `patch`.
+
+    `stored` is the JSON that has the current texts, by default the event's.
+    """
+    outdated = [
+        (f"{_PREFIX}{text.field}.{language}", text, language)
+        for text, language in _outdated(stored or event_json(event), patch)
+    ]
+    records, now_ms = visitor.console.outdated_translations, visitor.fmt.now_ms
+    if any(name not in fields for name, _, _ in outdated):
+        for name, text, language in outdated:  # the rest of the form may have been refused after a review
+            if typed := await records.get(event.organizer, _input_id(event, text, language)):
+                fields = {name: typed.value} | fields
+        return visitor.page(
+            "translation_review.html",
+            event=event,
+            fields=fields,
+            sent=[
+                (name, value)
+                for name, value in fields.items()
+                if name not in ("csrf", "lang") and not name.startswith(_PREFIX)
+            ],
+            outdated={name: (text, language) for name, text, language in outdated},
+            language_names=language_names(),
+        )
+    for name, text, language in outdated:
+        translation = typed_text(fields[name])
+        if translation and translation != typed_text(text.values[language]):
+            record_id, expires_ms = _input_id(event, text, language), now_ms + limits.DAY_MS
+            typed = await records.get(event.organizer, record_id)
+            await records.put(event.organizer, record_id, typed, translation, now_ms, expires_ms=expires_ms)
+        elif not (translation and fields.get(f"{name}.confirmed")):
+            await _set_aside(visitor, event, language, text.values[language])
+            translation = ""
+        text.translate(language, translation)
+    return None
+
+
+async def outdated_translations(visitor: Visitor, event: EventOut, language: str) -> list[str]:
+    """Return the translations that have left the event, the newest first."""
+    records = await visitor.console.outdated_translations.page(
+        event.organizer, limits.OUTDATED_TRANSLATIONS_SHOWN, about=_subject(event, language)
+    )
+    return [record.value for record in records]
+
+
+async def _set_aside(visitor: Visitor, event: EventOut, language: str, translation: str) -> None:
+    records, subject = visitor.console.outdated_translations, _subject(event, language)
+    record_id = f"{subject}/{_digest(translation)}"
+    await records.add(records.new(event.organizer, record_id, translation, visitor.fmt.now_ms, about=subject))
+
+
+def _input_id(event: EventOut, text: TextInJson, language: str) -> str:
+    return f"{event.id}/{event.version}/{language}/{text.field}"
+
+
+def _subject(event: EventOut, language: str) -> str:
+    return f"{event.series or event.id}/{language}"
+
+
+def _digest(text: str) -> str:
+    return blake2b(text.encode(), digest_size=8).hexdigest()
+
+
+def _outdated(current: object, patch: dict[str, Any]) -> Iterator[tuple[TextInJson, str]]:
+    """Yield each text and language in which a stored translation has got another original."""
+    originals: dict[tuple[str, str], set[str]] = {}
+    for stored in texts_in(current):
+        for translation in stored.translations():
+            originals.setdefault(translation, set()).add(typed_text(stored.original))
+    for text in texts_in(patch):
+        for translation in text.translations():
+            if translation in originals and typed_text(text.original) not in originals[translation]:
+                yield text, translation[0]

@@ -1,0 +1,125 @@
+"""The Finances page: monthly totals and payments across all events that the member may access.
+
+The figures come from the journal, which records every movement of money. The page also imports bank
+statements, and lists the transfers that could not be matched to an order (`questions` in the API).
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, date, datetime, timedelta
+from functools import partial
+from typing import Final
+
+from veltrix.features.journal.finances import MONTH, JournalPaymentPage, JournalTotalList, OpenAmounts
+from veltrix.features.registrations.summaries import EventSummary
+from veltrix.features.tasks.kinds import TaskKind
+from veltrix.features.tasks.operations import OpenTasks
+from veltrix.foundation.web.problems import OtherEvent, Problem
+from veltrix.foundation.web.requests import HttpResponse, media_type
+from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_page, on_problem
+from veltrix.pages.console.common.uploads import Upload, read_upload
+from veltrix.pages.console.money.questions import transfer_question
+from veltrix.pages.console.money.statement_import import import_statement
+from veltrix.pages.console.money.unaccounted_payments import count_unaccounted
+from veltrix.pages.console.money.unmatched_payments import (
+    question_dialog,
+    read_unmatched_payments,
+    resolve_unmatched_payment,
+)
+from veltrix.pages.console.money.views import FINANCES_PAGE, event_name, fault_texts
+from veltrix.ports.access import Scope
+
+_NEWEST_ROWS: Final = 6
+_PAGE_ROWS: Final = 50
+_REFUNDS_SHOWN: Final = 3
+_DAYS_BACK: Final = 3_650
+"""How far into the past the link to the previous month is offered."""
+
+
+class FinancePages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/finances", "finances", Scope.READ)
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        return await _page(visitor, {})
+
+    @console_page("POST", "/finances", "changeFinances", Scope.WRITE)
+    async def submit(self, visitor: Visitor) -> HttpResponse:
+        """Import a bank statement, or resolve an unmatched payment."""
+        if media_type(visitor.request.headers.get(b"content-type", b"")) == "multipart/form-data":
+            return await import_statement(visitor, await read_upload(visitor))
+        fields = await visitor.form()
+        if "payment" not in fields:
+            return await import_statement(visitor, Upload(fields, "", b""))
+        with on_problem(_page, visitor, fields):
+            await resolve_unmatched_payment(visitor, fields)
+        return visitor.redirect(FINANCES_PAGE, "saved")
+
+    @console_page("GET", "/finances/open", "openAmounts", Scope.READ)
+    async def open_amounts(self, visitor: Visitor) -> HttpResponse:
+        totals = await _totals(visitor)
+        return visitor.page("open_amounts.html", totals=totals.items, event_name=partial(event_name, visitor))
+
+
+def chosen_month(visitor: Visitor) -> date:
+    """Return the first day of the month in the query string, by default of the current month."""
+    month = visitor.query.get("month", "")
+    if MONTH.fullmatch(month):
+        return date.fromisoformat(f"{month}-01")
+    return present_month(visitor)
+
+
+def present_month(visitor: Visitor) -> date:
+    return datetime.fromtimestamp(visitor.fmt.now_ms / 1000, UTC).date().replace(day=1)
+
+
+async def _totals(visitor: Visitor, **query: str) -> JournalTotalList:
+    """Read the journal's totals, and add the tickets of cancelled events, which it counts as still sold."""
+    totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals", **query)
+    by_currency = {total.currency: total for total in totals.items}
+    for task in (await visitor.api.read(OpenTasks, "/v1/tasks")).tasks:
+        if task.kind != TaskKind.MONEY_KEPT or not task.event:
+            continue
+        sums = (await visitor.api.read(EventSummary, f"/v1/events/{task.event}/summary")).payments
+        if sums and (total := by_currency.get(sums.currency)):
+            total.refund_minor += sums.ticket_money_minor - sums.refund_minor
+            total.events = [
+                OpenAmounts(OtherEvent(task.event, task.subject), 0, sums.ticket_money_minor),
+                *(amounts for amounts in total.events if amounts.event.id != task.event),
+            ]
+    return totals
+
+
+async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    if dialog := await question_dialog(visitor, rejected_fields, problem):
+        return dialog
+    first_day = chosen_month(visitor)
+    cursor = visitor.query.get("cursor", "")
+    shows_all = "all" in visitor.query
+    month = f"{first_day:%Y-%m}"
+    limit = _PAGE_ROWS if shows_all else _NEWEST_ROWS
+    totals = await _totals(visitor, month=month)
+    transfers = await read_unmatched_payments(visitor)
+    refunds = [(total.currency, owed) for total in totals.items for owed in total.events if owed.refund_minor]
+    return visitor.page(
+        "finances.html",
+        problem,
+        fault_texts=fault_texts(visitor, problem),
+        totals=totals.items,
+        questions=[transfer_question(visitor, question) for question in transfers.items],
+        unlisted=transfers.total - len(transfers.items),
+        refunds=refunds[:_REFUNDS_SHOWN],
+        unaccounted=await count_unaccounted(visitor),
+        shows_all=shows_all,
+        month=first_day,
+        has_earlier=bool(totals.items) and (present_month(visitor) - first_day).days < _DAYS_BACK,
+        has_later=first_day < present_month(visitor),
+        previous_month=first_day - timedelta(days=1),
+        next_month=first_day + timedelta(days=31),
+        page=await visitor.api.read(
+            JournalPaymentPage, "/v1/journal/payments", month=month, cursor=cursor, limit=limit
+        ),
+        event_name=partial(event_name, visitor),
+        may_export=visitor.api.may(Scope.ADMIN) and not visitor.member.events,
+    )

@@ -1,0 +1,48 @@
+"""The page that organizers see after the server was restored from a backup.
+
+A restore pauses ticket sales and draws (ticket lotteries), because recent orders may be missing. On this page
+the organizer resumes them or keeps the sales closed.
+"""
+
+from __future__ import annotations
+
+from veltrix.features.organizers.restores import RestoreOut
+from veltrix.features.tasks.kinds import RESTORE_PAGE
+from veltrix.foundation.schemas.events import EventOut, EventPage
+from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.confirmation import count_recipients
+from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.money.unaccounted_payments import count_unaccounted
+from veltrix.ports.access import Scope
+
+
+class RestorePages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/restore", "restorePage", Scope.READ)
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        """List the paused sales, and the paused draws with their numbers of entrants."""
+        restore = await visitor.api.read(RestoreOut, "/v1/restore")
+        # Times are shown in the time zone of one of the organizer's events.
+        any_event = await visitor.api.read(EventPage, "/v1/events", limit=1)
+        draw_events = await _events(visitor, restore.paused_draws)
+        return visitor.page(
+            "restore.html",
+            restore=restore,
+            zone=next((event.time_zone for event in any_event.items), "UTC"),
+            sales=await _events(visitor, restore.paused_sales),
+            draws=[(event, await count_recipients(visitor, event, ["entered"])) for event in draw_events],
+            # Payments and refunds at the payment provider that the restored data does not explain.
+            unaccounted=await count_unaccounted(visitor),
+        )
+
+    @console_form("/restore", "resumeAfterRestore", Scope.WRITE)
+    async def submit(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        events = {name: fields.get(name, "").split() for name in ("resume_sales", "keep_closed", "run_draws")}
+        await visitor.api.post("/v1/restore/resolve", {**events, "acknowledge": "acknowledge" in fields})
+        return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, "saved")
+
+
+async def _events(visitor: Visitor, ids: list[str]) -> list[EventOut]:
+    return [await visitor.api.read(EventOut, f"/v1/events/{event}") for event in ids]

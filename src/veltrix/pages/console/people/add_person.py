@@ -1,0 +1,183 @@
+"""The dialog in which an organizer registers a guest manually, such as a speaker or a caller.
+
+The form becomes an API request for an order with one ticket and its add-ons. If these have a price, the
+organizer chooses an `arrangement`: free of charge, already paid, or to be paid later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.orders.registration import Arrangement
+from veltrix.formats.formatting.number_parsing import whole_number
+from veltrix.foundation.schemas.countries import country_names
+from veltrix.foundation.schemas.events import EventOut, Seats
+from veltrix.foundation.schemas.registration_responses import Registered
+from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
+from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.forms import price_of
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    Visitor,
+    console_form,
+    console_page,
+    on_problem,
+)
+from veltrix.pages.console.common.seats import free_seat_options
+from veltrix.pages.console.common.slot_rows import read_slot_rows, slot_names
+from veltrix.pages.console.common.ticket_types import area_names
+from veltrix.pages.console.people.edit_form import blank_sections, parse_section_answers
+from veltrix.pages.console.people.offered_prices import offered_prices
+from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
+
+_ADDON_FIELD_PREFIX = "addon."
+_PAID = "paid"
+"""The form's option "already paid". The API takes it as the flag `paid`, not as an `Arrangement`."""
+_ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
+
+
+class AddPersonPages:
+    def __init__(self, console: ConsolePages, queries: Queries) -> None:
+        self.console = console
+        self._queries = queries
+
+    @console_page("GET", "/events/{event}/add", "addPerson", Scope.WRITE)
+    async def add(self, visitor: Visitor) -> HttpResponse:
+        """The form to register somebody by hand."""
+        return await self._form(visitor, {})
+
+    @console_form("/events/{event}/add", "addPersonForm", Scope.WRITE)
+    async def register(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Register the guest. Sale periods, access codes and payment deadlines do not apply."""
+        event = await read_event(visitor)
+        type_key = fields.get("category", "")
+        addons = [
+            name.removeprefix(_ADDON_FIELD_PREFIX) for name in fields if name.startswith(_ADDON_FIELD_PREFIX)
+        ]
+        slot_fields, slot_addons = _slot_request(event, fields.get("slot", ""), type_key)
+        order_answers, ticket_answers = (
+            parse_section_answers(section, fields, [type_key, *addons, *slot_addons])
+            for section in blank_sections(event)
+        )
+        # A donation has no attendee to answer questions.
+        is_donation = any(
+            ticket_type.key == type_key and ticket_type.is_donation for ticket_type in event.categories
+        )
+        ticket_body: dict[str, object] = {
+            "category": type_key,
+            "answers": {} if is_donation else ticket_answers,
+            **slot_fields,
+        }
+        ticket_body |= {"addons": addons} if addons else {}
+        body: dict[str, object] = {
+            "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},
+            "seats": [ticket_body],  # the order's tickets
+            "answers": order_answers,
+        }
+        if event.status == "closed":
+            body["while_closed"] = True
+        # The checkbox for the confirmation mail is submitted as "" if it is not ticked.
+        if fields.get("mail") == "" or not fields.get("email"):
+            body["mail"] = False
+        # Events that still run on an older version of the business rules do not support arrangements.
+        if await self.console.supports_journal(event.id):
+            if _has_price(event, {type_key, *addons, *slot_addons}):
+                arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
+                body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
+                # The price that the organizer typed overrides the price that the form showed.
+                if arrangement == _PAID and fields.get("price", "").strip():
+                    currency = event.categories[0].price.currency
+                    ticket_body["price_minor"] = price_of(fields | {"currency": currency}, "price")[
+                        "amount_minor"
+                    ]
+                elif (
+                    arrangement == _PAID
+                    and (shown_minor := whole_number(fields.get("shown_minor", ""))) is not None
+                ):
+                    ticket_body["price_minor"] = shown_minor
+            elif event.holds:  # confirm the free ticket instead of only reserving it
+                body["arrangement"] = Arrangement.FREE
+        with on_problem(self._form, visitor, fields):
+            ticket_body |= await _seat_request(visitor, event, fields.get("spot", ""), type_key)
+            registered = await visitor.api.call(
+                Registered, "POST", f"/v1/events/{event.id}/registrations", body, key=fields.get("key", "")
+            )
+        return visitor.redirect(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
+
+    async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+        faults = visitor.faults(problem)
+        event = await read_event(visitor)
+        may_arrange = _has_price(event) and await self.console.supports_journal(event.id)
+        availability = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
+        slot_rows = await read_slot_rows(visitor, event)
+        slot_labels = slot_names(visitor, event, slot_rows)
+        return visitor.page(
+            "add_person.html",
+            problem,
+            event=event,
+            is_full=not any(pool.free for pool in availability.pools),
+            prices=await offered_prices(visitor, self._queries),
+            parts=blank_sections(event),
+            slots=[
+                (slot.key, slot_labels[slot.key])
+                for row in slot_rows.values()
+                for slot in row.slots
+                if slot.free
+            ],
+            # The ticket types and add-ons that are booked with a time slot.
+            timed={key for row in slot_rows.values() for key in row.settings.categories},
+            spots=await free_seat_options(visitor, event),
+            areas=area_names(event, visitor.text["seating"]["areas"]),
+            countries=country_names(visitor.language),
+            arrangements=_ARRANGEMENTS if may_arrange else (),
+            pays_online=event.payment is not None and event.payment.online is not None,
+            fields={"arrangement": Arrangement.PAY_LATER.value, "mail": "1"} | fields,
+            faults={_field_of(pointer): text for pointer, text in faults.items()},
+        )
+
+
+def _slot_request(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:
+    """Return the ticket fields that book a time slot, and the keys of the add-ons that this requires.
+
+    A slot is either booked with the ticket type itself, like a museum's entry time, or sold as an add-on,
+    like a guided tour. `item.slots.categories` names the ticket types, or the one add-on, that book it.
+    """
+    for item in event.programme:
+        if item.slots and item.slots.key == row_key_of(slot) and type_key not in item.slots.categories:
+            addon_key = item.slots.categories[0]
+            return {"timed_addons": [{"category": addon_key, "slot": slot}]}, [addon_key]
+    return {"slot": slot} if slot else {}, []
+
+
+async def _seat_request(visitor: Visitor, event: EventOut, seat: str, type_key: str) -> dict[str, object]:
+    """Return the ticket fields that request this reserved seat (`spot` in the API).
+
+    Raises `Problem` if the seat is unavailable, since the API would choose another.
+    """
+    if not seat:
+        return {}
+    options = await free_seat_options(visitor, event)
+    pools = next((ticket_type.pools for ticket_type in event.categories if ticket_type.key == type_key), [])
+    if not any(seat in dict(options.get(pool, ())) for pool in pools):
+        raise invalid_body(FieldFault("/spot", "seat_not_free"))
+    return {"spot": seat}
+
+
+def _field_of(pointer: str) -> str:
+    """Return the form field that shows the API's error for this JSON pointer."""
+    if pointer == "/spot":
+        return "spot"
+    return "price" if pointer.endswith("/price_minor") else pointer.removeprefix("/contact/")
+
+
+def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:
+    """Whether any ticket type or extra has a price, considering only `keys` if given."""
+    return any(
+        ticket_type.price.amount_minor
+        for ticket_type in event.categories
+        if keys is None or ticket_type.key in keys
+    )

@@ -1,0 +1,294 @@
+"""Renders the console page on which an organizer sees one order: alerts, tickets, payments and history.
+
+`Order` bundles what was read from the API. Its `registration` has the status and the tickets (`seats`), and
+its `view` has the personal data. The `visitor` is the signed-in team member, whose permissions decide which
+actions the menus offer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from itertools import groupby
+
+from veltrix.domain.draws.protocol import short_entry
+from veltrix.domain.facts import FactKind
+from veltrix.features.invoices.operations import InvoiceList
+from veltrix.features.registrations.history import History, HistoryEntry
+from veltrix.features.registrations.note_operations import NoteOut
+from veltrix.formats.texts import texts
+from veltrix.foundation.schemas.registration_responses import SeatOut
+from veltrix.foundation.spreadsheets.reader_protocol import AMOUNT_KEY
+from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.pages import Visitor
+from veltrix.pages.console.people.answers_view import (
+    QuestionAnswerPairs,
+    answers_of,
+    describe_retained_invoices,
+    last_valid_day,
+    sort_with_extras,
+)
+from veltrix.pages.console.people.money_view import documents_view, money_view
+from veltrix.pages.console.people.order import Action, Order, api_path
+from veltrix.pages.console.people.person_rows import status_badge, status_of
+from veltrix.pages.console.people.warnings import alerts_of
+from veltrix.pages.kit.parts import Badge
+from veltrix.ports.access import Scope
+
+
+@dataclass(frozen=True, slots=True)
+class TicketRow:
+    seat: SeatOut
+    """The ticket."""
+    title: str
+    badge: Badge | None
+    answers: QuestionAnswerPairs
+    menu: Sequence[Action]
+
+
+@dataclass(frozen=True, slots=True)
+class TicketLine:
+    """A single ticket or a whole group."""
+
+    first: TicketRow
+    extras: list[TicketRow] = field(default_factory=list)
+    """The add-ons of the first ticket."""
+    members: list[TicketRow] = field(default_factory=list)
+    """A group's further tickets, each followed by its add-ons."""
+
+    @property
+    def people(self) -> int:
+        return 1 + sum(not row.seat.addon_to for row in self.members)
+
+    @property
+    def members_differ(self) -> bool:
+        """Whether collapsing the members would hide a name, an answer, an add-on or another status."""
+        return any(
+            row.seat.attendee or row.answers or row.seat.addon_to or row.badge != self.first.badge
+            for row in self.members
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryRow:
+    """An entry in the order's history."""
+
+    time: str
+    text: str
+    remark: str
+    """Who acted or, for a mail, its delivery status."""
+    note: str = ""
+
+
+async def person_page(visitor: Visitor, order: Order, problem: Problem | None = None) -> HttpResponse:
+    path = api_path(visitor)
+    registration = order.registration
+    event = order.event
+    invoices = await visitor.api.read(InvoiceList, f"{path}/invoices")
+    history = await visitor.api.read(History, f"{path}/history")
+    # `AMOUNT_KEY` is an imported order's note of the amount paid elsewhere. Hide it if a balance is shown.
+    answers = answers_of(visitor, event, order.view, without=(AMOUNT_KEY,) if order.payment else ())
+    return visitor.page(
+        "person.html",
+        problem,
+        event=event,
+        order=order,
+        status=status_badge(visitor, status_of(event, registration)),
+        entry=_lottery_text(visitor, order),
+        menu=list(_menu(visitor, order)),
+        alerts=await alerts_of(visitor, order, history),
+        lines=_ticket_lines(
+            _ticket(visitor, order, ticket, answers[ticket.number])
+            for ticket in sort_with_extras(registration.seats)
+        ),
+        answers=answers[0],  # key 0 has the order's own answers; the other keys are ticket numbers
+        # `card` is set if the order is a multi-visit pass.
+        pass_until=registration.card and last_valid_day(event, registration.card),
+        balance=order.payment and await money_view(visitor, order, order.payment),
+        documents=documents_view(visitor, order, invoices),
+        kept=describe_retained_invoices(visitor, invoices.items),
+        note=await visitor.api.read(NoteOut, f"{path}/note"),
+        history=list(_history_rows(visitor, order, invoices, history)),
+    )
+
+
+def _lottery_text(visitor: Visitor, order: Order) -> str:
+    """Describe the order's entry in the draw (ticket lottery); empty if it has no entry."""
+    entry = order.registration.entry
+    status = order.registration.status
+    words = visitor.text["draw"]
+    if entry and entry.listed:
+        return str(
+            words["placed" if entry.place else "listed"].format(
+                entry=short_entry(entry.id), count=entry.place
+            )
+        )
+    # The entry is not on the draw's list: its e-mail address is unverified, or it came too late.
+    return str({"unverified": words["unverified"], "entered": words["late"]}.get(status, ""))
+
+
+def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
+    """Yield the actions that apply to the whole order."""
+    words = visitor.text["person"]
+    registration = order.registration
+    may_write = visitor.api.may(Scope.WRITE)
+    may_change = may_write and order.can_change
+    if may_change:
+        if registration.status == "confirmed" and order.view.contact and order.view.contact.email:
+            yield Action(words["send_tickets"], post={"action": "tickets"}, icon="ticket")
+        if registration.status == "held":
+            yield Action(words["confirm"], post={"action": "confirm"}, icon="check")
+            yield Action(words["release"], post={"action": "release"}, icon="clock")
+        if order.event.series and not registration.card:
+            yield Action(words["change_date"], order.dialog("date"), icon="calendar")
+        # An order that has only entered the lottery has no tickets to transfer yet.
+        if registration.status != "entered":
+            yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
+    elif may_write and order.view.contact:
+        yield Action(words["address"], order.dialog("address"), icon="edit")
+    # The addresses of people who have transferred their tickets can be corrected too.
+    for former_holder in (order.view.former_holders or ()) if may_write else ():
+        hint = words["former_holder"].format(name=former_holder.name)
+        yield Action(
+            words["address"], order.dialog("address", order=former_holder.order), icon="edit", hint=hint
+        )
+    # The remaining actions do not apply once the personal data has been erased.
+    if order.view.contact is None:
+        return
+    if status_of(order.event, registration) == "confirmed":
+        href = f"/console/events/{order.event.id}/print?registrations={registration.id}"
+        yield Action(visitor.text["print"]["badge"], href, dialog=False, icon="print")
+    yield Action(words["data"], f"{order.path}/data", dialog=False, icon="shield")
+    if may_change:
+        yield Action(words["cancel"], post={"action": "cancel"}, icon="close", danger=True)
+    if may_write:
+        yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
+
+
+def _ticket_lines(rows: Iterable[TicketRow]) -> list[TicketLine]:
+    """Collect the rows of each group in one line. Add-ons and members must follow their ticket."""
+    lines = dict[int, TicketLine]()
+    addon_lists = dict[int, list[TicketRow]]()
+    for row in rows:
+        ticket = row.seat
+        if ticket.addon_to:
+            addon_lists[ticket.addon_to].append(row)
+        elif ticket.part_of and (group := lines.get(ticket.part_of)):
+            group.members.append(row)
+            addon_lists[ticket.number] = group.members
+        else:
+            lines[ticket.number] = TicketLine(row)
+            addon_lists[ticket.number] = lines[ticket.number].extras
+    return list(lines.values())
+
+
+def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAnswerPairs) -> TicketRow:
+    words = visitor.text["person"]
+    badge = None
+    if ticket.passed_on:
+        badge = Badge(words["passed_on"], "plain")
+    elif ticket.status != "active":
+        badge = status_badge(visitor, "waitlisted" if ticket.status == "waiting" else ticket.status)
+    elif ticket.checked_in_at:
+        at = visitor.fmt.ago(ticket.checked_in_at, order.event.time_zone, with_time=True)
+        badge = Badge(f"{words['checked_in']} {at}", "good")
+    may_change = visitor.api.may(Scope.WRITE) and order.can_change and ticket.status != "cancelled"
+    menu = list(_ticket_menu(visitor, order, ticket)) if may_change else []
+    title = order.title_of(ticket)
+    if ticket.part_of and not ticket.spot:
+        title = visitor.text["applications"]["attendee"].format(number=ticket.number)
+    return TicketRow(ticket, title, badge, answers, menu)
+
+
+def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Action]:
+    words = visitor.text["person"]
+    ticket_types = order.event.categories
+    addon_type_count = sum(ticket_type.addon_to is not None for ticket_type in ticket_types)
+    # Two types are interchangeable if both or neither are add-ons, and they admit equally many people.
+    kind_by_type = {
+        ticket_type.key: (ticket_type.addon_to is None, ticket_type.admits) for ticket_type in ticket_types
+    }
+    # Offer a change if the ticket has a time slot, or another type is interchangeable with its own
+    # (`category`). Members of a group ticket (`part_of`) cannot be changed or cancelled individually.
+    if not ticket.part_of and (
+        ticket.slot or list(kind_by_type.values()).count(kind_by_type[ticket.category]) > 1
+    ):
+        yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
+    if ticket.spot:  # a reserved seat
+        yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
+    if ticket.admits and addon_type_count:
+        yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")
+    if ticket.admits and order.registration.status != "entered":
+        yield Action(words["transfer"], order.dialog("transfer", seat=ticket.number), icon="arrow")
+    if not ticket.part_of:
+        yield Action(
+            words["cancel_seat"],
+            post={"action": "cancel", "seat": str(ticket.number)},
+            icon="close",
+            danger=True,
+        )
+
+
+def _history_rows(
+    visitor: Visitor, order: Order, invoices: InvoiceList, history: History
+) -> Iterator[HistoryRow]:
+    """Yield a row for each entry, but one for all check-ins by the same person in the same minute."""
+
+    def occasion(entry: HistoryEntry) -> tuple[str, str | None, float]:
+        return entry.kind, entry.name, datetime.fromisoformat(entry.time).timestamp() // 60
+
+    for (kind, _, _), entries in groupby(history.items, occasion):
+        rows = [_history_row(visitor, order, invoices, entry) for entry in entries]
+        if kind == FactKind.SEAT_CHECKED_IN and len(rows) > 1:
+            yield replace(rows[0], text=f"{len(rows)} × {rows[0].text}")
+        else:
+            yield from rows
+
+
+def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: HistoryEntry) -> HistoryRow:
+    text = visitor.text
+    words = visitor.text["person"]
+    colon = texts(visitor.language, "formats")["colon"]
+    if entry.kind == "mail":
+        is_future = datetime.fromisoformat(entry.time).timestamp() * 1000 > visitor.fmt.now_ms
+        state = (
+            words["planned"] if entry.status == "pending" and is_future else text["deliveries"][entry.status]
+        )
+        return HistoryRow(
+            time=entry.time,
+            text=f"{words['mail']}{colon} {text['mail_kinds'].get(entry.notice, entry.notice)}",
+            remark=state,
+        )
+    parts = [_describe_entry(visitor, invoices, entry)]
+    is_addon = any(ticket.addon_to for ticket in order.registration.seats if ticket.number == entry.seat)
+    if title := order.join_titles(None if entry.slot and is_addon else entry.category, entry.slot):
+        parts.append(title)
+    if entry.iban:
+        parts.append(f"{entry.iban} ({words['paid_from'].format(accounts=', '.join(entry.paid_from or ()))})")
+    if entry.amount_minor and entry.currency:
+        parts.append(visitor.fmt.money(entry.amount_minor, entry.currency))
+    actor = words["by_organizer"] if entry.by == "organizer" else ""
+    # Show the actor's name, unless it is only the id of an API key, a member or a series.
+    if actor and entry.name and not entry.name.startswith(("key_", "mem_", "srs_")):
+        actor = entry.name
+    note = " · ".join(filter(None, (entry.note or "", *(entry.tags or ()))))
+    return HistoryRow(
+        time=entry.time,
+        text=f"{colon} ".join(parts),
+        remark=words["by_system"] if entry.by == "system" else actor,
+        note=note,
+    )
+
+
+def _describe_entry(visitor: Visitor, invoices: InvoiceList, entry: HistoryEntry) -> str:
+    text = visitor.text
+    # One API operation writes both invoices and receipts, so the history can name the kind of document only
+    # if the order's documents are all of one kind.
+    receipt_flags = {document.receipt for document in invoices.items if document.buyer}
+    if entry.operation == "writeInvoice" and len(receipt_flags) == 1:
+        return str(text["receipts" if True in receipt_flags else "invoices"]["written"])
+    if entry.kind == "request":
+        return str(text["changes"].get(entry.operation, entry.operation))
+    return str(text["happened"].get(entry.reason or entry.kind, entry.kind))

@@ -1,0 +1,57 @@
+"""Exports the personal data stored about a person, as a page or as JSON."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from veltrix.features.organizers.privacy.export_schemas import KeptEvent, PersonExport
+from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.registration_responses import RegistrationView
+from veltrix.foundation.web.requests import Sendable
+from veltrix.pages.console.common.events import read_event, ticket_type_titles
+from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.seats import seat_labels
+from veltrix.pages.console.people.answers_view import QuestionAnswerPairs, answers_of
+from veltrix.pages.console.people.order import api_path
+from veltrix.ports.access import Scope
+
+
+@dataclass(frozen=True, slots=True)
+class EventData:
+    """A person's data in one event. `answers` is keyed by order id, then ticket number."""
+
+    kept: KeptEvent
+    """The stored data, as the API exports it."""
+    time_zone: str
+    titles: dict[str, str]
+    answers: dict[str, dict[int, QuestionAnswerPairs]]
+
+
+class PersonalDataPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/people/{registration}/data", "personalData", Scope.READ)
+    async def data(self, visitor: Visitor) -> Sendable:
+        """Export a person's data, across all events if the member has access to all of them."""
+        path = api_path(visitor)
+        query = {}
+        event = await read_event(visitor)
+        contact = (await visitor.api.read(RegistrationView, path)).contact
+        if contact is not None and contact.email and not visitor.member.events:
+            path = "/v1/people"
+            query = {"email": contact.email}
+        if visitor.query.get("format") == "json":
+            return await visitor.api.send("GET", f"{path}/export", query=query)
+        export = await visitor.api.read(PersonExport, f"{path}/export", **query)
+        events = [await _event_data(visitor, event_export) for event_export in export.events]
+        return visitor.page("personal_data.html", event=event, kept=export, events=events)
+
+
+async def _event_data(visitor: Visitor, export: KeptEvent) -> EventData:
+    event = await visitor.api.read(EventOut, f"/v1/events/{export.event}")
+    answers = {order.id: answers_of(visitor, event, order) for order in export.registrations}
+    seats = seat_labels(
+        visitor, [*export.seats, *(ticket for order in export.registrations for ticket in order.seats)]
+    )
+    return EventData(export, event.time_zone, ticket_type_titles(visitor, event) | seats, answers)

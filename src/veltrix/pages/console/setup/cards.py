@@ -1,0 +1,161 @@
+"""The page and dialogs for an event's sections of cards: its speakers, hosts and sponsors.
+
+The fields `section` and `card` have the keys of the edited entries. A form for a new entry brings a new key,
+so that submitting it twice adds one entry.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from veltrix.domain import limits
+from veltrix.foundation.records.brandings import image_path
+from veltrix.foundation.web.multipart import is_multipart
+from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.edit_conflicts import merge_edits
+from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    Visitor,
+    console_form,
+    console_page,
+    on_problem,
+)
+from veltrix.pages.console.common.presentations import EditedPresentation, original_of
+from veltrix.pages.console.common.text_edits import edited_text
+from veltrix.pages.console.common.uploads import attach_errors_to_field, read_upload, upload_image
+from veltrix.ports.access import Scope
+
+_Entry = dict[str, Any]
+
+
+class CardPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/settings/cards", "cardSections", Scope.READ)
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        edited = await _read(visitor)
+        return visitor.page(
+            "card_sections.html",
+            event=edited.event,
+            sections=edited.stored["sections"],
+            images=image_path(edited.event.organizer, ""),
+            limits=limits,
+        )
+
+    @console_form("/events/{event}/settings/cards", "arrangeCards", Scope.WRITE)
+    async def arrange(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Remove a card or a section, or move it up."""
+        edited = await _read(visitor)
+        entries = edited.body["sections"]
+        entry = _find(entries, fields.get("section"))
+        if "card" in fields:
+            entries = entry.get("cards", [])
+            entry = _find(entries, fields["card"])
+        if entry:
+            index = entries.index(entry)
+            del entries[index]
+            if fields.get("action") != "remove":
+                entries.insert(max(index - 1, 0), entry)
+        await edited.save()
+        return visitor.redirect(_list_page(visitor), "saved")
+
+    @console_page("GET", "/events/{event}/settings/section", "cardSection", Scope.WRITE)
+    async def section(self, visitor: Visitor) -> HttpResponse:
+        return _section_dialog(await _read(visitor), _keys(visitor, "section"))
+
+    @console_form("/events/{event}/settings/section", "saveCardSection", Scope.WRITE)
+    async def save_section(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        edited = await _read(visitor)
+        with on_problem(_section_dialog, edited, fields):
+            section = _find_or_add(edited.body["sections"], fields.get("section"))
+            merged = merge_edits(fields, _section_fields(section))
+            title = edited_text(section.get("title"), merged["title"], edited.event.title.default)
+            section |= {"title": title or "", "logos": bool(merged["logos"])}
+            return await edited.review_and_save(fields, _list_page(visitor))
+
+    @console_page("GET", "/events/{event}/settings/card", "sectionCard", Scope.WRITE)
+    async def card(self, visitor: Visitor) -> HttpResponse:
+        return _card_dialog(visitor, await _read(visitor), _keys(visitor, "section", "card"))
+
+    @console_page("POST", "/events/{event}/settings/card", "saveSectionCard", Scope.WRITE)
+    async def save_card(self, visitor: Visitor) -> HttpResponse:
+        edited = await _read(visitor)
+        fields = _keys(visitor, "section", "card")
+        with on_problem(_card_dialog, visitor, edited, fields):
+            await _read_card_form(visitor, fields)
+            section = _find(edited.body["sections"], fields["section"])
+            if not section:
+                raise Problem("not_found")
+            card = _find_or_add(section["cards"], fields["card"])
+            merged = merge_edits(fields, _card_fields(card))
+            card |= {name: merged[name].strip() for name in ("name", "url", "picture")}
+            card["line"] = edited_text(card.get("line"), merged["line"], edited.event.title.default)
+            return await edited.review_and_save(fields, _list_page(visitor))
+
+
+async def _read(visitor: Visitor) -> EditedPresentation:
+    return await EditedPresentation.read(visitor, await read_event(visitor))
+
+
+async def _read_card_form(visitor: Visitor, fields: Fields) -> None:
+    """Add the submitted fields to `fields`. A picture is stored at once, so that a refusal keeps it."""
+    if not is_multipart(visitor.request):  # the review of translations sends no file
+        fields |= await visitor.form()
+        return
+    try:
+        upload = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+        fields |= upload.fields
+        if upload.content:
+            fields |= {"picture": await upload_image(visitor, upload.content, "logo"), "remove": ""}
+        elif fields.get("remove"):
+            fields["picture"] = ""
+    except Problem as problem:
+        raise attach_errors_to_field(problem, "file") from None
+
+
+def _keys(visitor: Visitor, *names: str) -> Fields:
+    return {name: visitor.query.get(name) or visitor.new_key() for name in names}
+
+
+def _find(entries: list[_Entry], key: str | None) -> _Entry:
+    return next((entry for entry in entries if entry["key"] == key), {})
+
+
+def _find_or_add(entries: list[_Entry], key: str | None) -> _Entry:
+    if not _find(entries, key):
+        entries.append({"key": key})
+    return _find(entries, key)
+
+
+def _list_page(visitor: Visitor) -> str:
+    return f"/console/events/{visitor.event_id}/settings/cards"
+
+
+def _section_fields(section: _Entry) -> Fields:
+    return {"title": original_of(section.get("title")), "logos": "1" if section.get("logos") else ""}
+
+
+def _card_fields(card: _Entry) -> Fields:
+    fields = {name: card.get(name, "") for name in ("name", "url", "picture")}
+    return fields | {"line": original_of(card.get("line"))}
+
+
+def _section_dialog(
+    edited: EditedPresentation, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    section = _find(edited.stored["sections"], fields.get("section"))
+    return edited.dialog("card_section.html", _section_fields(section), fields, problem)
+
+
+def _card_dialog(
+    visitor: Visitor, edited: EditedPresentation, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    section = _find(edited.stored["sections"], fields["section"])
+    if not (section or problem):
+        return visitor.redirect(_list_page(visitor))
+    card = _find(section.get("cards", []), fields["card"])
+    return edited.dialog("section_card.html", _card_fields(card), fields, problem, section=section)

@@ -1,0 +1,89 @@
+"""The dialog for each text of a presentation. The instructions also have fields for ticket types."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.edit_conflicts import merge_edits
+from veltrix.pages.console.common.events import is_hybrid, read_event
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    Visitor,
+    console_form,
+    console_page,
+    on_problem,
+)
+from veltrix.pages.console.common.presentations import EditedPresentation, original_of
+from veltrix.pages.console.common.text_edits import edited_text
+from veltrix.pages.console.common.ticket_types import ticket_types
+from veltrix.ports.access import Scope
+from veltrix.ports.presentation import TEXT_FIELDS
+
+_BY_TYPE: Final = "category_instructions"
+
+
+class PresentationTextPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/settings/texts/{part}", "presentationText", Scope.WRITE)
+    async def dialog(self, visitor: Visitor) -> HttpResponse:
+        return (await _read_form(visitor)).render({})
+
+    @console_form("/events/{event}/settings/texts/{part}", "savePresentationText", Scope.WRITE)
+    async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        form = await _read_form(visitor)
+        with on_problem(form.render, fields):
+            form.apply(fields)
+            return await form.edited.review_and_save(fields, f"/console/events/{visitor.event_id}/settings")
+
+
+class _TextForm:
+    def __init__(self, edited: EditedPresentation, name: str) -> None:
+        self.edited = edited
+        self._name = name
+        listed = ticket_types(edited.event) if name == "instructions" else []
+        self._types = [each.last for each in listed if not each.last.is_donation]
+        self._keys = [ticket_type.key for ticket_type in self._types]
+        self._current = {name: original_of(edited.stored[name])} | self._fields_of_types()
+
+    def _fields_of_types(self) -> Fields:
+        """An event with one ticket type needs no such fields, unless they are in use."""
+        texts, named = self.edited.stored[_BY_TYPE], self.edited.stored["join_categories"]
+        has_several = len(self._keys) > 1
+        fields = {
+            f"{_BY_TYPE}/{key}": original_of(texts.get(key))
+            for key in self._keys
+            if has_several or key in texts
+        }
+        if is_hybrid(self.edited.event) and (has_several or named == []):
+            is_for_all = named is None or (named and set(named).isdisjoint(self._keys))
+            fields |= {f"join/{key}": "1" if is_for_all or key in named else "" for key in self._keys}
+        return fields
+
+    def render(self, submitted: Fields, problem: Problem | None = None) -> HttpResponse:
+        return self.edited.dialog(
+            "presentation_text.html", self._current, submitted, problem, name=self._name, types=self._types
+        )
+
+    def apply(self, submitted: Fields) -> None:
+        """Apply the changed fields to the presentation. Raises `EditConflict`."""
+        body, language = self.edited.body, self.edited.event.title.default
+        merged = merge_edits(submitted, self._current)
+        for field in (field for field, text in self._current.items() if merged[field] != text):
+            group, _, name = field.rpartition("/")
+            if group == "join":
+                chosen = [key for key in self._keys if merged[f"join/{key}"]]
+                body["join_categories"] = None if chosen == self._keys else chosen
+            else:
+                texts = body[group] if group else body
+                texts[name] = edited_text(texts.get(name), merged[field], language)
+
+
+async def _read_form(visitor: Visitor) -> _TextForm:
+    if (name := visitor.request.params["part"]) not in TEXT_FIELDS:
+        raise Problem("not_found")
+    return _TextForm(await EditedPresentation.read(visitor, await read_event(visitor)), name)

@@ -1,0 +1,74 @@
+"""Converts an event's programme (agenda) to and from the fields of the settings form.
+
+Each item is a numbered row of fields, such as `r2.title`. `r2.was` holds the item's index in the stored
+programme. An item's `next_date` says that its time is after midnight.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from veltrix.domain.slots.timetable import MORNING
+from veltrix.formats.formatting.number_parsing import whole_number
+from veltrix.foundation.web.form_merging import field_hashes
+from veltrix.pages.console.common.pages import Fields
+from veltrix.pages.console.common.text_edits import edited_text
+from veltrix.pages.console.setup.question_rows import default_text
+
+_TITLE_FIELD: Final = re.compile(r"r(\d{1,4})\.title", re.ASCII)
+_TEXT_FIELDS: Final = ("time", "title", "details")
+
+
+def fields_of(programme: list[dict[str, Any]]) -> Fields:
+    """Convert the programme to form fields.
+
+    Items have no ids, so a content hash serves as the key, and concurrent edits of an item conflict.
+    """
+    fields: Fields = {}
+    for row, item in enumerate(programme):
+        values = {"day": str(item["day"]), "time": item["time"]}
+        values |= {name: default_text(item[name]) for name in ("title", "details")}
+        # `field_hashes` returns space-separated NAME=HASH pairs. Concatenate the hashes.
+        values["key"] = "".join(pair.partition("=")[2] for pair in field_hashes(values).split())
+        fields |= {f"r{row}.{name}": text for name, text in (values | {"was": str(row)}).items()}
+    return fields
+
+
+def parse_programme(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+    """Parse the programme, sorted by time. Return the patch and the field names by JSON pointer."""
+    stored = {str(row): item for row, item in enumerate(event["programme"])}
+    rows: dict[int, dict[str, Any]] = {}
+    for row in (int(match[1]) for match in map(_TITLE_FIELD.fullmatch, fields) if match):
+        submitted = {name: fields.get(f"r{row}.{name}", "").strip() for name in _TEXT_FIELDS}
+        if not any(submitted.values()):
+            continue
+        stored_item, day = stored.get(fields.get(f"r{row}.was", ""), {}), fields.get(f"r{row}.day", "")
+        rows[row] = {
+            **stored_item,
+            "time": submitted["time"],
+            "title": edited_text(stored_item.get("title"), submitted["title"], event["title"]["default"])
+            or "",
+            "details": edited_text(
+                stored_item.get("details"), submitted["details"], event["title"]["default"]
+            ),
+            "day": whole_number(day) or 1,
+        }
+        if submitted["time"] != stored_item.get("time"):
+            rows[row].pop("next_date", None)
+    # By default, a time before `MORNING` is after midnight, and so comes last in its day.
+    sorted_rows = sorted(
+        rows,
+        key=lambda row: (
+            rows[row]["day"],
+            rows[row].get("next_date", rows[row]["time"] < MORNING),
+            rows[row]["time"],
+        ),
+    )
+    field_by_pointer = {
+        f"/programme/{index}/{name}": f"r{row}.{name}"
+        for index, row in enumerate(sorted_rows)
+        for name in (*_TEXT_FIELDS, "day")
+    }
+    return {"programme": [rows[row] for row in sorted_rows]}, field_by_pointer

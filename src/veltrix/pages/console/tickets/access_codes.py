@@ -1,0 +1,58 @@
+"""Parses an access code from its row in the form of the Tickets page."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.formats.formatting.number_parsing import ParseFailure
+from veltrix.pages.console.common.ticket_types import Code
+from veltrix.pages.console.tickets.form_fields import AMOUNT_OFF, FIXED_PRICE, FREE, PERCENT
+from veltrix.pages.console.tickets.form_values import Row
+
+_DISCOUNT_FIELDS: Final = {PERCENT: "percent", AMOUNT_OFF: "amount_minor", FIXED_PRICE: "price_minor"}
+"""The API field for each kind of discount: a percentage off, an amount off, or a fixed price."""
+
+
+def code_request_body(code: Code) -> dict[str, Any]:
+    """Convert an existing code to a request body. The code's text is omitted, as the API finds it by id."""
+    return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
+
+
+def parse_code_row(
+    row: Row, existing: dict[str, Any], currency: str, zone: str, *, may_skip_groups: bool
+) -> dict[str, Any]:
+    """Apply a row's changes to a code, except for the ticket types to which it applies."""
+    code = dict(existing)
+    if row.changed("label"):
+        code["label"] = row.text("label")
+    if row.changed("kind", "value"):
+        code["discount"] = discount = _discount(row, currency)
+        if discount and _is_price(discount):
+            # A price is meant for one person. A price that the code already had keeps its reach.
+            before = existing["discount"] or {}
+            discount["skips_groups"] = before.get("skips_groups", may_skip_groups and not _is_price(before))
+    if row.changed("until"):
+        code["closes_at"] = row.instant("until", zone)
+    # A single code has a limit of `uses`, and a batch has a `count` of single-use codes.
+    if "uses" in existing and row.changed("uses"):
+        code["uses"] = row.integer("uses")
+    if "count" in existing and row.changed("count"):
+        code["count"] = row.integer("count") if row.text("count") else ParseFailure("missing")
+    return code
+
+
+def _is_price(discount: dict[str, Any]) -> bool:
+    """Whether the discount gives a fixed price, or makes tickets free."""
+    return discount.get("price_minor") is not None or discount.get("percent") == 100
+
+
+def _discount(row: Row, currency: str) -> dict[str, Any] | None:
+    kind = row.text("kind")
+    if kind == FREE:
+        return {"price_minor": 0}
+    if kind not in _DISCOUNT_FIELDS:
+        return None
+    value = row.percent("value") if kind == PERCENT else row.amount("value", currency)
+    return {_DISCOUNT_FIELDS[kind]: value if row.text("value") else ParseFailure("missing")}

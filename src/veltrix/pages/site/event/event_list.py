@@ -1,0 +1,377 @@
+"""The start page, and an organizer's public events as a page and as an iCalendar feed.
+
+A series, such as a weekly class, has one event for each occurrence. The page shows the series as one row
+beside the standalone events, whereas the feed has every occurrence.
+
+Drafts, unlisted events and events for invited people are left out. So are cancelled events, because they may
+have been drafts until then; calendar apps remove what is no longer in the feed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from functools import partial
+from typing import Final, NamedTuple
+
+import icalendar
+from markupsafe import Markup
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventStatus, Text
+from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.features.organizers.websites import WebsiteOperations
+from veltrix.features.series.occurrence_generator import public_occurrences, template_title
+from veltrix.features.series.slugs import series_path
+from veltrix.formats.formatting.formats import postponed_text
+from veltrix.formats.formatting.ical import (
+    build_calendar_entry,
+    calendar_days,
+    new_calendar,
+    postponement_label,
+    utc_datetime,
+)
+from veltrix.formats.formatting.markdown import markdown_to_text
+from veltrix.formats.formatting.schedules import describe_event_days
+from veltrix.formats.texts import texts
+from veltrix.foundation.commands.settings import LiveSettings
+from veltrix.foundation.records.brandings import BrandingStore
+from veltrix.foundation.records.cache import FallbackCache
+from veltrix.foundation.web.authorization import Audience
+from veltrix.foundation.web.links import Links
+from veltrix.foundation.web.operations import html_page
+from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse
+from veltrix.pages.site.common.cover_images import cover_svg, event_cover
+from veltrix.pages.site.common.event_summary import event_venue
+from veltrix.pages.site.common.event_view import event_view
+from veltrix.pages.site.common.page_cache import RenderedPage
+from veltrix.pages.site.common.pages import Pages
+from veltrix.pages.site.event.series_page import SeriesPages
+from veltrix.ports.branding import Branding
+from veltrix.ports.event_query import EventQuery
+from veltrix.ports.paging import find_events
+from veltrix.ports.queries import EventView, Queries
+from veltrix.ports.system import Clock
+
+_PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
+_REFRESH_INTERVAL: Final = timedelta(hours=1)
+
+
+class SeriesListRow(NamedTuple):
+    """A series as one row of the list."""
+
+    id: str
+    url: str
+    title: str
+    dates: int
+    """The number of upcoming occurrences."""
+    starts: str
+    """The local start time of the next occurrence; empty if all are postponed."""
+
+
+class ListedEvent(NamedTuple):
+    """An event or series in the public list."""
+
+    starts: str
+    """The local start time, by which the list is sorted."""
+    url: str
+    title: str
+    when: str
+    place: str
+    note: str
+    """A remark, such as why the sale is closed, when it opens, or when its ticket lottery closes."""
+    picture: str
+    """The URL of an uploaded picture. If it is empty, the generated SVG in `cover` is shown."""
+    cover: Markup
+
+
+class PublicEventListPages:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        settings: LiveSettings,
+        links: Links,
+        brandings: BrandingStore,
+        pages: Pages,
+        websites: WebsiteOperations,
+        series: SeriesPages,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._settings = settings
+        self._links = links
+        self._brandings = brandings
+        self.series = series
+        self._pages = pages
+        self._websites = websites
+        # During a database outage, these caches serve the last values that they loaded.
+        fresh_s, size = limits.EVENT_LIST_FRESH_S, limits.EVENTS_PRELOADED_MAX
+        self._standalone_events = FallbackCache(self._load_standalone_events, clock, fresh_s, size)
+        self._has_public_events = FallbackCache(
+            self._load_has_public_events, clock, fresh_s, limits.PAGES_CACHED
+        )
+        load_for_feed = partial(self._load_standalone_events, past_days=limits.LISTED_PAST_DAYS)
+        self._feed_events = FallbackCache(load_for_feed, clock, fresh_s, size)
+        self._recent_series = FallbackCache(series.store.list_recent, clock, fresh_s, size)
+        self._organizers = FallbackCache(queries.organizers, clock, fresh_s, max_entries=1)
+
+    async def preload(self, organizer: str, open_events: Sequence[EventView]) -> None:
+        """Fill the caches, so that the lists can show these events during a database outage."""
+        standalone = [view for view in open_events if view.event.spec.series is None]
+        self._standalone_events.set_fallback(organizer, standalone)
+        for record in await self._recent_series.latest(organizer):
+            if record.value.open and record.value.slug:
+                await self.series.store.slugs.find(organizer, record.value.slug)
+        await self._websites.find(organizer)
+        await self._brandings.aliases()
+        await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
+
+    async def sites(self, organizer: str) -> Sequence[str]:
+        """The websites that may embed the organizer's forms."""
+        return (await self._websites.find(organizer)).sites
+
+    async def page(self, request: HttpRequest, organizer: str) -> HttpResponse:
+        """List the organizer's series and the events that have not ended, the earliest first."""
+        await self._pages.load_branding(request, organizer)
+        return await self._pages.cache.respond(
+            request,
+            partial(self._render_list, request, organizer),
+            fresh_s=limits.EVENT_LIST_FRESH_S,
+            sources=(
+                await self._standalone_events.get(organizer),
+                await self._websites.find(organizer),
+                request.branding,
+            ),
+        )
+
+    async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
+        views = await self._listed_events(organizer)
+        series_rows = await self._series_rows(request, organizer)
+        if not views and not series_rows:
+            await self._require_public_event(organizer)
+        upcoming = [view for view in views if not view.event.spec.has_ended(self._clock.now_ms())]
+        rows = [self._series_card(request, series_row) for series_row in series_rows]
+        for index, view in enumerate(upcoming):
+            branding = request.branding
+            if index < limits.LISTED_PICTURES_MAX:
+                branding = await self._brandings.find(organizer, view.event.id)
+            rows.append(self._event_card(request, view, branding))
+        feed_url = f"{self._settings.current.base_url}/e/{request.branding.alias or organizer}/calendar.ics"
+        response = self._pages.page(
+            request,
+            "event_list.html",
+            organizer=organizer,
+            rows=sorted(rows, key=lambda row: row.starts),
+            feed=feed_url,
+            subscribe=f"webcal://{feed_url.partition('://')[2]}",
+        )
+        return RenderedPage(response, [view.event.spec for view in upcoming])
+
+    def _event_card(self, request: HttpRequest, view: EventView, branding: Branding) -> ListedEvent:
+        event = self._pages.translated(request, view.event)
+        fmt = self._pages.formatter(request)
+        page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting)
+        text = texts(fmt.language, "pages")
+        note = text["offer_waitlist"] if page_view.waits else ""
+        if page_view.draw is not None and page_view.enters:
+            draw = page_view.draw
+            draw_texts = text["entry"]
+            note = draw_texts["listed"].format(time=draw.closes) if draw.is_open else draw_texts["running"]
+        schedule = describe_event_days(event.spec, fmt)
+        return ListedEvent(
+            starts=event.spec.planned_start,
+            url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
+            title=page_view.title,
+            when=postponed_text(fmt.language)
+            if event.spec.postponed_ms
+            else schedule.brief
+            if schedule
+            else fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
+            place=event_venue(event.spec, fmt.language).title,
+            note=(page_view.closed or page_view.opens or note).removesuffix("."),
+            picture=branding.picture,
+            cover=Markup(event_cover(event, branding.colour)),  # noqa: S704 - contains no user input
+        )
+
+    def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
+        fmt = self._pages.formatter(request)
+        branding = request.branding
+        return ListedEvent(
+            starts=series.starts,
+            url=series.url,
+            title=series.title,
+            when=fmt.when(series.starts, "UTC", short=True)
+            if series.starts
+            else postponed_text(fmt.language),
+            place="",
+            note=texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
+            picture=branding.picture,
+            cover=Markup(cover_svg(series.id, branding.colour)),  # noqa: S704 - contains no user input
+        )
+
+    @html_page("GET", "/", "startPage", Audience.EVERYBODY)
+    async def start(self, request: HttpRequest) -> HttpResponse:
+        """List the organizers with upcoming events, or redirect to the configured `start_page`."""
+        settings = self._settings.current
+        if settings.start_page:
+            return HttpResponse(302, headers=[(b"location", settings.start_page.encode())], private=False)
+        candidates = await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
+        render = partial(self._render_start, request, candidates)
+        return await self._pages.cache.respond(
+            request, render, fresh_s=limits.EVENT_LIST_FRESH_S, sources=candidates
+        )
+
+    async def _render_start(self, request: HttpRequest, candidates: Sequence[str]) -> RenderedPage:
+        version = self._settings.current.version
+        now_ms = self._clock.now_ms()
+        organizers = []
+        for organizer in candidates:
+            if await self._series_rows(request, organizer) or any(
+                not view.event.spec.has_ended(now_ms) for view in await self._listed_events(organizer)
+            ):
+                branding = await self._brandings.find(organizer)
+                organizers.append((branding.alias or organizer, branding.name or organizer))
+            await asyncio.sleep(0)  # an adapter may never suspend
+        return RenderedPage(self._pages.page(request, "start.html", version=version, organizers=organizers))
+
+    @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Audience.EVERYBODY)
+    async def calendar(self, request: HttpRequest) -> HttpResponse:
+        """The organizer's feed, including the events of recent months; or a single event, if the path has an
+        event id."""
+        organizer = request.params["organizer"]
+        if organizer.startswith(EVENT):
+            return await self._single_event_calendar(request, organizer)
+        views = await self._without_unlisted(organizer, await self._feed_events.get(organizer))
+        unlisted = (await self._websites.find(organizer)).unlisted
+        for record in await self.series.store.list_recent(organizer):
+            if record.id not in unlisted:
+                views += await self.series.feed_occurrences(organizer, record.id)
+        if not views:
+            await self._require_public_event(organizer)
+        return await self._feed(
+            request, organizer, sorted(views, key=lambda view: view.event.spec.planned_start_ms())
+        )
+
+    @html_page("GET", "/e/{organizer}/{slug}/calendar.ics", "seriesFeed", Audience.EVERYBODY)
+    async def series_calendar(self, request: HttpRequest) -> HttpResponse:
+        """The feed of a series' occurrences."""
+        organizer, series_id = request.params["organizer"], request.params["slug"]
+        views = await self.series.feed_occurrences(organizer, series_id)
+        title = views[0].event.spec.title.best(self._pages.language(request)) if views else organizer
+        return await self._feed(request, organizer, views, title)
+
+    async def _feed(
+        self, request: HttpRequest, organizer: str, views: Sequence[EventView], title: str = ""
+    ) -> HttpResponse:
+        await self._pages.load_branding(request, organizer)
+        oldest_ms = self._clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
+        calendar = new_calendar("PUBLISH")
+        name = title or request.branding.name or organizer
+        calendar.add("name", name)
+        calendar.add("x-wr-calname", name)
+        calendar.add("refresh-interval", _REFRESH_INTERVAL, {"VALUE": "DURATION"})
+        calendar.add("x-published-ttl", "PT1H")
+        for view in views:
+            if view.event.spec.effective_end_ms() > oldest_ms:
+                calendar.subcomponents += self._calendar_entries(request, view)
+        return _calendar_response(calendar)
+
+    async def _single_event_calendar(self, request: HttpRequest, event: str) -> HttpResponse:
+        """One event, for visitors who add it to their calendar. Raises `Problem` unknown_event."""
+        view = await self._queries.event(event) if is_id(EVENT, event) else None
+        if view is None or view.event.status not in _PUBLIC_STATUSES:
+            raise Problem("unknown_event")
+        calendar = new_calendar("PUBLISH")
+        calendar.subcomponents += self._calendar_entries(request, view)
+        return _calendar_response(calendar)
+
+    def _calendar_entries(self, request: HttpRequest, view: EventView) -> Iterator[icalendar.Event]:
+        event = self._pages.translated(request, view.event.public_view())
+        spec = event.spec
+        language = self._pages.language(request)
+        title = spec.title.best(language)
+        venue = spec.venue.best(language) if spec.venue else None
+        url = self._links.event_page(event.id)
+        description = markdown_to_text(spec.description.best(language)) if spec.description else None
+        for uid, day, cancelled in calendar_days(spec, event.id):
+            entry = build_calendar_entry(
+                title,
+                venue,
+                (day.planned_start_ms(), day.planned_end_ms()),
+                url,
+                cancelled=cancelled,
+                postponed=postponement_label(day, language),
+            )
+            if description is not None:
+                entry.add("description", description)
+            entry.add("uid", uid)
+            entry.add("sequence", event.version)
+            entry.add("dtstamp", utc_datetime(event.changed_ms))
+            entry.add("last-modified", utc_datetime(event.changed_ms))
+            yield entry
+
+    async def _series_rows(self, request: HttpRequest, organizer: str) -> list[SeriesListRow]:
+        """One row for each listed, open series with upcoming occurrences."""
+        unlisted = (await self._websites.find(organizer)).unlisted
+        language = self._pages.language(request)
+        now_ms = self._clock.now_ms()
+        rows = []
+        for record in await self._recent_series.latest(organizer):
+            upcoming = [
+                occurrence
+                for occurrence in public_occurrences(record.value, now_ms)
+                if not occurrence.cancelled
+            ]
+            if upcoming and record.value.open and record.id not in unlisted:
+                title = Text(**template_title(record.value.template)).best(language)
+                starts = min(
+                    (occurrence.starts for occurrence in upcoming if not occurrence.undated), default=""
+                )
+                path = series_path(request.branding.alias or organizer, record.id, record.value.slug)
+                rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
+        return rows
+
+    async def _listed_events(self, organizer: str) -> list[EventView]:
+        """Return the listed upcoming events outside series, the earliest first, from a short-lived cache."""
+        return await self._without_unlisted(organizer, await self._standalone_events.get(organizer))
+
+    async def _without_unlisted(self, organizer: str, views: Sequence[EventView]) -> list[EventView]:
+        unlisted = set((await self._websites.find(organizer)).unlisted)
+        return [view for view in views if not (view.event.id in unlisted or view.event.spec.invited_only)]
+
+    async def _require_public_event(self, organizer: str) -> None:
+        if not await self._has_public_events.get(organizer):
+            raise Problem("unknown_event")
+
+    async def _load_standalone_events(self, organizer: str, past_days: int = 0) -> Sequence[EventView]:
+        store = self.series.store
+        query = EventQuery(
+            organizer,
+            _PUBLIC_STATUSES,
+            ends_after_ms=self._clock.now_ms() - past_days * limits.DAY_MS,
+            excluded_ids={
+                event for record in await store.list_recent(organizer) for event in record.value.events
+            },
+        )
+        # An event can outlast its series, as the sale of passes does.
+        return [
+            view
+            async for view in find_events(self._queries, query)
+            if not (series := view.event.spec.series)
+            or view.event.id not in await store.events_of(organizer, series.id)
+        ]
+
+    async def _load_has_public_events(self, organizer: str) -> bool:
+        return bool(await self._queries.events(EventQuery(organizer, _PUBLIC_STATUSES), "", 1))
+
+
+def _calendar_response(calendar: icalendar.Calendar) -> HttpResponse:
+    headers = [
+        (b"cache-control", b"public, max-age=300"),
+        (b"x-content-type-options", b"nosniff"),
+        (b"vary", b"Accept-Language"),
+    ]
+    return HttpResponse(200, calendar.to_ical(), headers, b"text/calendar; charset=utf-8", private=False)

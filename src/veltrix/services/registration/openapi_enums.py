@@ -1,0 +1,64 @@
+"""Describes enumerations so that generated clients keep working when a release adds values."""
+
+from __future__ import annotations
+
+import tomllib
+from importlib.resources import files
+from typing import Final
+
+import msgspec
+
+from veltrix.services.registration.openapi_schemas import Schema
+
+_ANY_STRING: Final = {"type": "string"}
+
+
+def name_constants(components: dict[str, Schema]) -> None:
+    """Give each value a name that is a valid identifier, and unique because Go has one namespace for all.
+
+    A name begins with that of its enumeration. Only frozen values have a short name, in the alphabetically
+    first enumeration that has the value, so a new value never renames another.
+    """
+    frozen = tomllib.loads((files("veltrix.services.registration") / "frozen_enums.toml").read_text("utf-8"))
+    taken: set[str] = set()
+    for name, schema in sorted(components.items()):
+        constants = []
+        for value in schema.get("enum", ()):
+            short_name = value.upper().replace("-", "_")
+            is_short = value in frozen.get(name, "").split() and short_name not in taken
+            constants.append(short_name if is_short else f"{name.upper()}_{short_name}")
+        if constants != [value.upper() for value in schema.get("enum", ())]:
+            schema["x-enum-varnames"] = constants
+        taken.update(constants)
+
+
+def with_open_enums(description: bytes) -> bytes:
+    """Return an OpenAPI description in which a field with listed values may also be any other string.
+
+    This form is optional, because openapi-generator would wrap each of these fields in a new class.
+    """
+    document = msgspec.json.decode(description)
+    components = document["components"]["schemas"]
+
+    def is_enum(schema: Schema) -> bool:
+        return "enum" in components.get(schema.get("$ref", "").rpartition("/")[2], schema)
+
+    def open_up(schema: Schema, title: str) -> None:
+        for variant in schema.get("anyOf", [schema]):
+            for keyword, inner_title in (
+                ("items", f"{title}_item"),
+                ("additionalProperties", "AdditionalProperty"),
+            ):
+                if isinstance(variant.get(keyword), dict):
+                    open_up(variant[keyword], inner_title)
+        if "enum" in schema:  # the title keeps the name that openapi-python-client gives to the class
+            schema["anyOf"] = [{"title": title, "type": "string", "enum": schema.pop("enum")}]
+        elif is_enum(schema):
+            schema["anyOf"] = [{"$ref": schema.pop("$ref")}]
+        if any(map(is_enum, schema.get("anyOf", ()))):
+            schema["anyOf"].append(_ANY_STRING)
+
+    for component in components.values():
+        for field, schema in component.get("properties", {}).items():
+            open_up(schema, field)
+    return msgspec.json.encode(document)

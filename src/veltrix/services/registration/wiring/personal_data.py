@@ -1,0 +1,54 @@
+"""Lists the stores that hold personal data outside the registrations themselves, for export and erasure."""
+
+from __future__ import annotations
+
+from veltrix.features.answer_files.personal_data import AnswerFileData
+from veltrix.features.invitations.personal_data import InvitationData
+from veltrix.features.invoices.personal_data import InvoiceData
+from veltrix.features.organizers.privacy.erasure_scope import ErasureScopeFinder
+from veltrix.features.organizers.privacy.erasures import ErasureOperations
+from veltrix.features.organizers.privacy.stores import (
+    DirectMailData,
+    MessageData,
+    NoteData,
+    PersonalDataStore,
+    TemporaryFileData,
+)
+from veltrix.features.payments.personal_data import (
+    BankAccountData,
+    PaymentData,
+    UnaccountedPaymentData,
+    UnmatchedPaymentData,
+)
+from veltrix.pages.site.tickets.wallet_data import WalletData
+from veltrix.services.registration.wiring.features import Features
+from veltrix.services.registration.wiring.foundation import Foundation
+
+
+def erasure_operations(base: Foundation, features: Features) -> ErasureOperations:
+    return ErasureOperations(
+        base.ports,
+        base.submitter,
+        base.system_commands,
+        ErasureScopeFinder(base.ports.queries, base.ports.vault, base.event_cache, features.bookings.related),
+        personal_data_stores(base, features),
+        base.key_rotation,
+    )
+
+
+def personal_data_stores(base: Foundation, features: Features) -> list[PersonalDataStore]:
+    accounts = BankAccountData(base.stores.refund_accounts, base.stores.refund_files)
+    return [
+        NoteData(base.stores.notes),
+        TemporaryFileData(features.jobs.files),
+        InvoiceData(base.settings, features.invoices),
+        AnswerFileData(base.ports.vault, base.stores.answer_files),
+        PaymentData(),
+        accounts,
+        UnmatchedPaymentData(base.stores.unmatched_payments, accounts),
+        UnaccountedPaymentData(base.stores.unaccounted),
+        WalletData(features.wallet_updates),
+        InvitationData(base.stores.invitations, features.invitations.removal, base.event_cache),
+        MessageData(base.ports, base.signer, base.notification),
+        DirectMailData(base.signer, base.notification),
+    ]

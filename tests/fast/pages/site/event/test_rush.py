@@ -1,0 +1,149 @@
+"""Tests that a traffic spike for one event does not starve other requests.
+
+In each event loop iteration, `Intake` admits up to 50 orders and 8 page requests per stage. The stage sets
+the priority: a buyer's result page comes before an order, and an order before a new visitor's arrival. Orders
+are posted to `/line/<event>`; a high `queue_shown_after_s` makes it respond with plain JSON instead of a
+stream.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections import Counter
+
+import pytest
+
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
+from veltrix.foundation.commands.intake import Intake, Stage
+from veltrix.foundation.web.problems import Problem
+from veltrix.pages.site.event.queue_page import QueuedRegistrationOperations
+
+pytestmark = pytest.mark.extended
+
+
+def post_order(platform, event, name):
+    return platform.public.post(
+        f"/line/{event}", json=order_body(name), headers={"idempotency-key": new_idempotency_key()}
+    )
+
+
+async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeypatch):
+    """A query that takes ten loop iterations must finish before more than half of the 400 orders are
+    parsed.
+    """
+    parsed_orders = []
+    read_order = QueuedRegistrationOperations._read_order
+    monkeypatch.setattr(
+        QueuedRegistrationOperations,
+        "_read_order",
+        lambda operations, request: parsed_orders.append(request) or read_order(operations, request),
+    )
+    async with running_platform(fast_settings(queue_shown_after_s=600.0)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
+        other = await platform.open_event()
+        queries = platform.service.foundation.ports.queries
+        query_event = queries.event
+        parsed_counts = []
+
+        async def slow_query(event_id):
+            if event_id == other:
+                for _ in range(10):
+                    await asyncio.sleep(0)
+                parsed_counts.append(len(parsed_orders))
+            return await query_event(event_id)
+
+        monkeypatch.setattr(queries, "event", slow_query)
+        page, *responses = await asyncio.gather(
+            platform.organizer.get(f"/v1/events/{other}"),
+            *(post_order(platform, event, f"Fan{number}") for number in range(400)),
+        )
+        assert page.status_code == 200
+        assert 0 < parsed_counts[0] <= 200
+        assert [response.status_code for response in responses] == [201] * 3 + [409] * 397
+
+
+async def test_backlog_for_one_page_keeps_its_order_and_delays_no_other_page():
+    intake = Intake()
+    started = []
+
+    async def arrive(number, route, event):
+        await intake.wait_to_be_read(Stage.OTHER, route, event)
+        started.append(number)
+
+    requests = [("/e/{event}", "evt_rush")] * 100 + [("/console", ""), ("/e/{event}", "evt_other")]
+    await asyncio.gather(*(arrive(number, *page) for number, page in enumerate(requests)))
+    assert started == [*range(8), 100, 101, *range(8, 100)]
+
+
+async def test_new_request_does_not_overtake_those_just_dequeued():
+    """Sixty requests arrive at once.
+
+    The last arrives one iteration later, before the ten queued ones have resumed.
+    """
+    intake = Intake()
+    started = []
+
+    async def arrive(number, steps):
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        await intake.wait_for_turn("evt_a")
+        started.append(number)
+
+    await asyncio.gather(*(arrive(number, number // 60) for number in range(61)))
+    assert started == list(range(61))
+
+
+async def test_a_refused_order_is_freed_without_the_garbage_collector():
+    """Thousands of reference cycles would cause long collection pauses."""
+    async with running_platform(fast_settings(queue_shown_after_s=600.0)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
+        await post_order(platform, event, "Ada")
+        gc.collect()
+        gc.disable()
+        try:
+            before = Counter(map(type, gc.get_objects()))[Problem]
+            assert (await post_order(platform, event, "Bob")).json()["refusal"] == "full"
+            await asyncio.sleep(0)
+            assert Counter(map(type, gc.get_objects()))[Problem] == before
+        finally:
+            gc.enable()
+
+
+async def test_results_have_priority_over_orders_and_arrivals_without_starvation():
+    """Results finish first and arrivals last, but all three stages make progress in between."""
+    intake = Intake()
+    started = []
+
+    async def arrive(stage):
+        await intake.wait_to_be_read(stage, "", "evt_a")
+        if stage is Stage.ORDER:
+            await intake.wait_for_turn("evt_a")
+        started.append(stage)
+
+    await asyncio.gather(*map(arrive, [Stage.ARRIVAL] * 400 + [Stage.ORDER] * 400 + [Stage.RESULT] * 400))
+    assert list(dict.fromkeys(reversed(started))) == [Stage.ARRIVAL, Stage.ORDER, Stage.RESULT]
+    assert len(set(started[200:500])) == 3
+
+
+async def test_returning_visitors_and_other_events_do_not_wait_behind_new_arrivals():
+    async with running_platform() as platform:
+        path, other = [
+            "/e/{organizer}/{slug}".format_map((await platform.organizer.get(f"/v1/events/{event}")).json())
+            for event in (await platform.open_event(), await platform.open_event())
+        ]
+        reload = {"if-none-match": (await platform.public.get(path)).headers["etag"]}
+        answered = []
+
+        async def get(name, address, headers=None):
+            assert (await platform.public.get(address, headers=headers)).status_code in (200, 304)
+            answered.append(name)
+
+        await asyncio.gather(
+            *(get("arrival", path) for _ in range(400)),
+            get("reload", path, reload),
+            get("details", f"{path}?step=details"),
+            get("other event", other),
+            *(get("file", "/r/worker.js") for _ in range(20)),
+        )
+        assert set(answered[-100:]) == {"arrival"}
