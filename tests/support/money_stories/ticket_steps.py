@@ -7,6 +7,7 @@ current state. In the API, a `seat` is a ticket or an add-on, and a `card` is a 
 
 import json
 import re
+from collections.abc import Sequence
 
 from tests.support.money_stories.laws import Law, Violation, money_position, position_is_unchanged
 from tests.support.money_stories.player import (
@@ -39,7 +40,7 @@ def baskets_of(player: Player) -> tuple[str, ...]:
     return GALA_BASKETS if player.setup.is_gala else BASKETS
 
 
-async def order(player: Player, choose: Chooser):
+async def order(player: Player, choose: Chooser, baskets: Sequence[str] = ()):
     """Register for one event, book several dates of a series, or buy a pass."""
     skip_unless(len(player.world.purchases) < PURCHASES_MAX)
     skip_unless(not any(entry.tickets for entry in player.snapshot.registrations) or choose.one_in(10))
@@ -52,7 +53,7 @@ async def order(player: Player, choose: Chooser):
     else:
         count = choose([1, 1, 1, 2, 2]) if kind == "series" else len(player.events)
         events = player.events[:count]
-        basket = choose(baskets_of(player))
+        basket = choose(baskets or baskets_of(player))
     methods = ["online"]
     if kind != "pass":
         methods.append("at_door")

@@ -131,7 +131,9 @@ class NeverMoved(_DatedStory):
         await player.request_ok("PATCH", path, sale | meanwhile)
         await self._move(player, path, f"{start.date()}T19:00", zone)
         if takes_application:
-            await ticket_steps.order(player, Chooser(self._random))
+            # A donation alone needs no approval, so the move would extend its payment deadline.
+            baskets = [basket for basket in ticket_steps.baskets_of(player) if basket != "gift"]
+            await ticket_steps.order(player, Chooser(self._random), baskets)
         await self._move(player, path, event["starts_at"], "UTC")
         await player.request_ok("PATCH", path, {name: event[name] for name in meanwhile} | {"metadata": None})
         await player.settle()
