@@ -26,6 +26,7 @@ class SeriesPresentationOperations:
         "Read the cards and instructions of a series",
         WEBSITE,
         scope=Scope.READ,
+        filters_by_event=True,
         returns="The presentation",
         problems=("unknown_series",),
     )
@@ -41,6 +42,7 @@ class SeriesPresentationOperations:
         WEBSITE,
         "All dates show them, except for the fields that were changed for one date. Nobody is notified.",
         scope=Scope.WRITE,
+        filters_by_event=True,
         upload_max_bytes=limits.PRESENTATION_MAX_BYTES,
         example=PRESENTATION_EXAMPLE,
         returns="The presentation",
