@@ -42,9 +42,14 @@ async def test_a_transferred_ticket_keeps_the_slot_closed():
         (
             await change(platform, ada, "transfer", seat=2, contact=order_body("Bo")["contact"])
         ).raise_for_status()
-        (await change(platform, ada, "cancel")).raise_for_status()
+        (await platform.public.post(f"/v1/registrations/{ada['link']}/cancel", json={})).raise_for_status()
         slot = (await event.call("GET", "/slots"))["items"][0]
         assert (slot["taken"], slot["free"]) == (1, 0)
+
+        # Bo's ticket has stayed in the group's order, all of which the organizer cancels.
+        (await change(platform, ada, "cancel")).raise_for_status()
+        slot = (await event.call("GET", "/slots"))["items"][0]
+        assert (slot["taken"], slot["free"]) == (0, 6)
 
 
 @pytest.mark.parametrize("mode", ["strict", "skip"])

@@ -11,19 +11,22 @@ from veltrix.features.series.passes.sync import PassSaleSync
 
 
 async def test_the_sync_of_passes_survives_a_stop_before_its_job(monkeypatch):
+    """The sale pauses when the only published date begins. No fact says so, and no reaction can help."""
     async with running_platform() as platform:
-        series = await create_weekly_series(platform, event=await platform.open_event(**TIMES, **TAXED_EVENT))
+        first = await platform.open_event(**TIMES, **TAXED_EVENT)
+        series = await create_weekly_series(platform, event=first, open=False)
         offer = {"visits": 2, "months": 12, "price": {"amount_minor": 11900}}
         (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).raise_for_status()
         await asyncio.sleep(60)
         store = platform.service.features.series.generator.store
-        assert (await store.find("acme", series)).value.card_model.on_sale
+        sale = f"/v1/events/{(await store.find('acme', series)).value.card}"
+        assert (await platform.organizer.get(sale)).json()["status"] == "open"
 
         with monkeypatch.context() as patch:
             patch.setattr(PassSaleSync, "sync_if_changed", lambda *_: asyncio.Event().wait())
-            wall_clock.move_to("2032-01-01T10:00")
+            wall_clock.move_to("2031-03-18T19:30")
             await asyncio.sleep(90)
             await platform.service.stop()
         await platform.start_registration()
         await asyncio.sleep(90)
-        assert not (await store.find("acme", series)).value.card_model.on_sale
+        assert (await platform.organizer.get(sale)).json()["status"] == "closed"
