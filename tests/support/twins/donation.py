@@ -48,7 +48,7 @@ _SUBJECT = "The door code"
 _DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
 """The buyer's dialog for returns also takes back a donation, even if all tickets are used."""
 _LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
-_AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
+_AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|[−-]?(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
 _IN_A_LIST = re.compile(r"\bgift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
 _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 """What remains of a removed line in a mail, and the drawings of ticket codes."""
@@ -153,7 +153,8 @@ def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
 
 def _remainder(amount: str, unit_minor: int = 100) -> str:
     amount_minor = round(float(re.sub(r"[^\d.]", "", amount)) * unit_minor)
-    return f"AMOUNT({amount_minor % _HALF_DONATION_MINOR})"
+    sign = -1 if re.search("[−-]", amount) else 1
+    return f"AMOUNT({sign * amount_minor % _HALF_DONATION_MINOR})"
 
 
 def _masked(value: Any, field: str = "") -> Any:
