@@ -11,7 +11,7 @@ RUNTIME := .venv/.installed-runtime
 DEV := .venv/.installed-dev
 SOURCES := $(wildcard src benchmarks scripts tests docs/conf.py)
 # Tests need no annotations.
-TYPED := $(wildcard src benchmarks)
+TYPED := $(wildcard src benchmarks scripts/dashboards scripts/provisioning.py)
 page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/pages/$(folder)/$(1)))
 TEMPLATES := $(call page_files,templates/*.html)
 SCRIPTS := $(call page_files,assets/*.js)
@@ -118,7 +118,7 @@ pictures: $(DEV)
 
 # Rewrite deploy/: rules, dashboards, examples (RUNBOOKS=https://… for the runbooks' address).
 provisioning: $(DEV)
-	@$(BIN)/python -m veltrix.observability.provisioning deploy $(RUNBOOKS)
+	@$(BIN)/python -m scripts.provisioning deploy $(RUNBOOKS)
 
 # Resolve the dependencies again (UPGRADE=1: to the newest versions).
 lock:

@@ -9,6 +9,7 @@ from translate.storage import pypo
 
 from scripts.catalogues import FOLDER, create, read
 from tests.support.e2e.running import ServerProcess
+from tests.support.paths import SOURCE
 from veltrix.formats.texts import LANGUAGES, STANDARD_LANGUAGES
 
 _ARABIC = str.maketrans(string.ascii_letters, 2 * "ابتثجحخدذرزسشصضطظعغفقكلمنه")
@@ -54,7 +55,7 @@ def round_trip(path):
 def copy_of_veltrix(directory):
     """Copy the package with only the standard languages, and return the copy's catalogue folder."""
     others = shutil.ignore_patterns(*(f"{tag}.po" for tag in LANGUAGES if tag not in STANDARD_LANGUAGES))
-    return shutil.copytree(FOLDER.parent, directory / "veltrix", ignore=others) / FOLDER.name
+    return shutil.copytree(SOURCE, directory / "veltrix", ignore=others) / FOLDER.relative_to(SOURCE)
 
 
 @asynccontextmanager

@@ -1,1 +1,5 @@
-"""The adapters: implementations of the ports, one package for each outside system."""
+"""The implementations of the ports, one for each engine or outside service.
+
+An adapter has no business rules, and imports no other adapter. All share `outbound` for outgoing HTTP, with
+its certificates, proxy and address guard.
+"""

@@ -1,4 +1,7 @@
-"""The command line. `main` is what the `veltrix` command runs; everything else is imported when needed."""
+"""The command line: it reads arguments, calls `app`, `ops` or `lab`, and prints the result.
+
+`main` is what the `veltrix` command runs. Everything else is imported when needed, so that it starts fast.
+"""
 
 import sys
 

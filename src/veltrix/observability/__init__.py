@@ -1,1 +1,4 @@
-"""Logs, metrics and traces. Services use these modules, not the libraries behind them."""
+"""What Veltrix reports about itself: logs, metrics, traces, diagnoses and alert rules.
+
+Services use these modules, not the libraries behind them. The dashboards are defined in `scripts/dashboards`.
+"""

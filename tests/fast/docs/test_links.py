@@ -17,9 +17,12 @@ _LINK = re.compile(r"(?<!!)\[(?:[^\]\[]|\[[^\]]*\])*\]\(([^)\s]+)\)")
 # A path in backticks that begins with one of the repository's own folders.
 _PATH = re.compile(r"`((?:src|docs|tests|scripts|benchmarks|\.ci)/[\w./-]*\w/?)(?:::?[\w:\[\]-]*)?`")
 _PAGE = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+# The second level is included, so that a path without its top folder is reported.
 _PACKAGES = sorted(
-    {"registration", *(path.parent.name for path in pages.ROOT.glob("src/veltrix/*/__init__.py"))}
-)  # also the former package `registration`, so that outdated paths are found
+    path.parent.name
+    for folder in (".", "services", "pages", "features", "foundation", "formats")
+    for path in (ROOT / "src/veltrix" / folder).glob("*/__init__.py")
+)
 # A module or folder in backticks, written below src/veltrix as the documents mostly do.
 _MODULE = re.compile(
     rf"`((?:{'|'.join(_PACKAGES)})"

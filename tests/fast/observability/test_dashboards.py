@@ -15,12 +15,13 @@ from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard, Panel, RowPanel
 from grafana_foundation_sdk.models.prometheus import Dataquery
 
+from scripts.dashboards import BOARDS
+from scripts.dashboards.model import COLUMNS, Grid
+from scripts.provisioning import files
 from tests.support.observability import promql
 from tests.support.paths import ROOT
-from veltrix.observability.dashboards import BOARDS
-from veltrix.observability.dashboards.model import COLUMNS, Grid
+from veltrix.observability.grafana import DASHBOARDS
 from veltrix.observability.prometheus import INHIBITIONS
-from veltrix.observability.provisioning import DASHBOARDS, files
 from veltrix.observability.rules.alerts import alerts, recordings
 
 DEPLOY = ROOT / "deploy"

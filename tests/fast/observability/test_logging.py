@@ -245,7 +245,7 @@ def test_before_configuration_lines_go_to_the_standard_library(caplog):
     logs.get_logger("processing").warning("fenced", partition=1)
     logs.get_logger("processing").info("not_shown")
     assert [(record.name, record.getMessage()) for record in caplog.records] == [
-        ("veltrix.services.processing", "fenced partition=1")
+        ("veltrix.processing", "fenced partition=1")
     ]
 
 

@@ -45,7 +45,6 @@ def test_every_imported_package_is_declared():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     groups = (project["dependencies"], *project["optional-dependencies"].values())
     declared = {re.match(r"[\w-]+", requirement)[0] for group in groups for requirement in group}
-    declared.add("grafana-foundation-sdk")  # only `make provisioning` builds dashboards
     statement = re.compile(
         r"^ *(?:from (\w+)[\w.]* import |import (\w+)[\w.]*(?: as \w+)?(?:  #|$))", re.MULTILINE
     )

@@ -10,10 +10,7 @@ import pytest
 
 from tests.support.paths import ROOT
 
-PACKAGES = (
-    *("console", "door", "events", "imports", "invitations", "invoices", "kit", "messaging", "organizers"),
-    *("payments", "registrations", "schemas", "series", "site", "spreadsheets", "tasks"),
-)
+FOLDERS = ("pages", "features", "foundation/schemas", "foundation/spreadsheets")
 # The source text of "some digits", such as `\d+`, `\d\d?` or `[0-9]{1,3}`.
 DIGITS = r"(?:\\d|\[0-\d\])+(?:[+*?]|\{[\d,]+\})?"
 PARSER_PATTERNS = {
@@ -83,8 +80,8 @@ def test_user_input_is_parsed_only_in_the_formatting_package():
     source = ROOT / "src" / "veltrix"
     parsers = {
         path.relative_to(source).as_posix(): modules
-        for package in PACKAGES
-        for path in (source / package).rglob("*.py")
+        for folder in FOLDERS
+        for path in (source / folder).rglob("*.py")
         if (modules := parsers_in(path.read_text(encoding="utf-8")))
     }
     allowed_counts = {name: count for name, (count, _reason) in EXEMPT.items()}

@@ -88,7 +88,7 @@ def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
     old_cache = pytestconfig.cache.get("veltrix/project", {})
     new_cache = {}
     findings = defaultdict(list)
-    for path in python_files("src", "benchmarks", "tests"):
+    for path in python_files("src", "benchmarks", "scripts/dashboards", "tests"):
         name = below_root(path)
         digest = checker_hash.copy()
         digest.update(path.read_bytes())
@@ -142,7 +142,7 @@ def test_files_are_short():
     """A file has at most 800 lines, or an exemption with a reason. Unnecessary exemptions fail too."""
     lengths = {
         below_root(path): len(path.read_text(encoding="utf-8").splitlines())
-        for path in python_files("src", "benchmarks")
+        for path in python_files("src", "benchmarks", "scripts/dashboards")
     }
     long = {path: lines for path, lines in lengths.items() if lines > rules.FILE_LINES_MAX}
     findings = [f"{path}: {lines} lines" for path, lines in long.items() if not LONG_FILES.get(path)]

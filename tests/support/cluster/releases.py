@@ -1,11 +1,13 @@
 """Extracts earlier releases from the Git history, so that upgrade tests can run them."""
 
 import io
+import re
+import shutil
 import subprocess
 import zipfile
 
 from tests.support.engines import unavailable
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, SUPPORT
 
 RELEASES = {
     "1.1.0": "c60e3313",
@@ -44,3 +46,12 @@ def release_environment(commit, directory):
     """Extract a release, and return environment variables that make Python import it and compile it once."""
     source = check_out(commit, directory / "released") / "src"
     return {"PYTHONPATH": str(source), "PYTHONDONTWRITEBYTECODE": ""}
+
+
+def copy_support_for_flat_layout(directory):
+    """Copy tests/support into `directory`, with the module names of releases up to 1.1.0."""
+    copy = shutil.copytree(SUPPORT, directory / "tests/support", ignore=shutil.ignore_patterns("__pycache__"))
+    for path in copy.rglob("*.py"):
+        source = path.read_text("utf-8").replace("veltrix.services.registration", "veltrix.server")
+        source = re.sub(r"\bveltrix\.(services|pages|features|foundation|formats)\b", "veltrix", source)
+        path.write_text(source, "utf-8")

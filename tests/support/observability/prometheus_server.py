@@ -14,15 +14,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from scripts.dashboards import BOARDS
+from scripts.provisioning import RULES
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import answers_http, free_port, running, unavailable
 from tests.support.observability.alerting.cases import metrics_of
 from tests.support.paths import ROOT
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability.catalogue import CATALOGUE, Type
-from veltrix.observability.dashboards import BOARDS
+from veltrix.observability.grafana import DASHBOARDS
 from veltrix.observability.prometheus import Target, prometheus_file
-from veltrix.observability.provisioning import DASHBOARDS, RULES
 from veltrix.observability.rules.alerts import alerts, recordings
 from veltrix.observability.rules.model import Alert, Recording
 

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from tests.support.clock import HANG_TIMEOUT_S
-from tests.support.cluster.releases import RELEASES, release_environment
+from tests.support.cluster.releases import RELEASES, copy_support_for_flat_layout, release_environment
 from tests.support.paths import ROOT
 
 SCHOOL_WITH_RESTARTS = """
@@ -23,10 +23,13 @@ for sale in (COURSE, CLASSES):
 
 @pytest.mark.slow
 def test_a_season_finds_the_refunds_and_visits_that_1_0_0_forgets(tmp_path):
+    copy_support_for_flat_layout(tmp_path)
+    environment = release_environment(RELEASES["1.0.0"], tmp_path)
+    environment["PYTHONPATH"] += f"{os.pathsep}{ROOT}"
     report = subprocess.check_output(
         [sys.executable, "-c", SCHOOL_WITH_RESTARTS],
-        cwd=ROOT,
-        env=os.environ | release_environment(RELEASES["1.0.0"], tmp_path),
+        cwd=tmp_path,
+        env=os.environ | environment,
         text=True,
         timeout=HANG_TIMEOUT_S,
     )

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class ServiceState:
-    """Life cycle flags, which only `server.service.RegistrationService` changes."""
+    """Life cycle flags, which only `RegistrationService` changes."""
 
     started: bool = False
     stopping: bool = False

@@ -21,8 +21,8 @@ from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, Plan, free_ports
 from veltrix.lab.cluster.processes import stop_all
 from veltrix.lab.cluster.tools import INSTALL_HINT, Tools
+from veltrix.observability.grafana import grafana_dashboards, grafana_source
 from veltrix.observability.prometheus import Target, alertmanager_file, graphs_page, prometheus_file
-from veltrix.observability.provisioning import grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
 from veltrix.ops.setup.cluster_files.monitoring import dashboards
 from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-# URL of the runbooks in the shipped files; `provisioning` writes files with another one.
+# URL of the runbooks in the shipped files; `make provisioning` writes files with another one.
 RUNBOOKS: Final = "https://veltrix.example.org/docs/runbooks.md"
 # The scrape job of all Veltrix processes; its targets have the labels `service` and `instance`.
 JOB: Final = "veltrix"

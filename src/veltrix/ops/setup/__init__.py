@@ -1,1 +1,5 @@
-"""Sets up one server, or the hosts of a cluster."""
+"""Sets up one server or a cluster.
+
+`server` installs one machine. `cluster_files` generates the files of a cluster's hosts, and
+`cluster_deployment` installs those files with Ansible.
+"""

@@ -1,6 +1,6 @@
 """The registration service, which serves the API and all pages.
 
-`RegistrationService` assembles the ASGI application from the objects that `server.wiring` constructs, and
+`RegistrationService` assembles the ASGI application from the objects that `wiring` constructs, and
 starts and stops the background tasks. Requests append commands to a partitioned log and wait for their
 outcome (decision), which the separate processing service produces.
 """

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from veltrix.observability.grafana import DASHBOARDS, grafana_dashboards, grafana_source
 from veltrix.observability.prometheus import (
     SCRAPE_INTERVAL_S,
     Target,
@@ -12,7 +13,6 @@ from veltrix.observability.prometheus import (
     graphs_page,
     prometheus_file,
 )
-from veltrix.observability.provisioning import DASHBOARDS, grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
 from veltrix.observability.rules.model import RUNBOOKS
 from veltrix.observability.yaml import to_yaml

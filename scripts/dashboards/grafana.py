@@ -15,7 +15,7 @@ from grafana_foundation_sdk.models import common
 from grafana_foundation_sdk.models import dashboard as model
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
-from veltrix.observability.dashboards.model import Board, Grid, GridPosition, Kind, Panel, Query, Variable
+from scripts.dashboards.model import Board, Grid, GridPosition, Kind, Panel, Query, Variable
 from veltrix.observability.rules.model import RUNBOOKS
 
 TAG: Final = "veltrix"

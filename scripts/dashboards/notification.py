@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.observability.dashboards.model import Board, Kind, Panel, Query, Row, Unit, good_below
+from scripts.dashboards.model import Board, Kind, Panel, Query, Row, Unit, good_below
 
 _DELIVERY: Final = Row(
     "Delivery",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.observability.dashboards.model import PARTITION, Board, Panel, Query, Row, Unit, good_below
+from scripts.dashboards.model import PARTITION, Board, Panel, Query, Row, Unit, good_below
 from veltrix.observability.rules.alerts import OLDEST_UNDECIDED_AGE
 
 _PARTITION_FILTER: Final = 'partition=~"$partition"'

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from scripts.dashboards.model import Board, Kind, Panel, Query, Row, Unit, good_below
 from veltrix.domain import limits
-from veltrix.observability.dashboards.model import Board, Kind, Panel, Query, Row, Unit, good_below
 
 _AGE_LEVELS: Final = good_below(60, limits.STALLED_AFTER_S)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.observability.dashboards.model import (
+from scripts.dashboards.model import (
     INSTANCE,
     Board,
     Kind,
