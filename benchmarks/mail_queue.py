@@ -1,6 +1,9 @@
 """`python -m benchmarks.mail_queue`: what a long queue of mails costs a new ticket, and a claim.
 
 Needs PostgreSQL from `make engines`, and Linux for the CPU time of the server's processes.
+
+A claim among 200,000 waiting mails should cost at most 1.5 times as much as among 2,000. An open snapshot
+stands for a running audit, during which PostgreSQL keeps the index entries of sent mails.
 """
 
 from __future__ import annotations

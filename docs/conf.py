@@ -2,6 +2,8 @@
 
 The pages are plain Markdown without directives, so the navigation is added here. An index page lists the
 pages below it in the order in which it links to them, followed by those that it does not link to.
+
+MyST parses CommonMark, so a page reads the same on the site and on a Git host.
 """
 
 import posixpath

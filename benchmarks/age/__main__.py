@@ -1,4 +1,8 @@
-"""`python -m benchmarks.age`: what pages, searches and audits cost in an installation with a past."""
+"""`python -m benchmarks.age`: what pages, searches and audits cost in an installation with a past.
+
+One organizer has 200 past events with 25 orders each, and another has 2,000 with one order each. Costs are
+the CPU time of the server and its database, including background work during a request.
+"""
 
 import argparse
 import asyncio

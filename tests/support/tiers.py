@@ -1,6 +1,8 @@
 """A pytest plugin that divides the tests into tiers, and runs one of them with `--tier`.
 
 A test's folder decides, unless it is marked `quick` or `extended`.
+
+The innermost marker wins. Write markers in full in the test file, because files are chosen by their text.
 """
 
 import re

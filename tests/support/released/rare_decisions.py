@@ -3,6 +3,10 @@
 Their decisions are recorded at a release and replayed by later versions, so they need no assertions, and many
 commands are invalid on purpose. `Partition` decides commands in memory. In commands, `seat` is a ticket
 number, `category` a ticket type, and amounts are in minor units.
+
+Only a release's own code adds to its recordings. To record a new sequence, copy this folder into a checkout
+of the release, run `python -m tests.support.released.write_rules RELEASE --supplement RULES` there, and
+commit the new file.
 """
 
 from __future__ import annotations

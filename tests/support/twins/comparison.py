@@ -1,4 +1,7 @@
-"""Compares the outputs of two installations, apart from ids and timestamps."""
+"""Compares the outputs of two installations, apart from ids and timestamps.
+
+Times count in steps of ten minutes, and the order of logs is ignored.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ A story is a sequence of orders, payments and refunds that is checked against ac
 determines the event's setup. A process can be killed at three kinds of `Moment`: during a request, during a
 job, or while it waits for the payment provider. In `gaps`, `Moment.REQUEST: (3, 7)` means a kill every three
 to seven requests.
+
+Time is real here, so no hold expires and no month ends. A failure prints its steps, which `play_seed(seed,
+steps)` repeats in one process.
 """
 
 import asyncio

@@ -3,6 +3,9 @@
 `play` runs the same stories (scripted scenarios, and random ones by seed) against two checkouts. Every
 difference must match an `ExpectedChange` entry, which has a reason, patterns for the step and the field, and
 the old and new value. The environment variable STORIES selects stories by a regular expression.
+
+The comparison ignores new fields, the wording of problems, random ids, positions in the log, and the content
+of pages, mails and documents. Times count in steps of ten minutes.
 """
 
 from __future__ import annotations

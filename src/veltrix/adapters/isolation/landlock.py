@@ -1,6 +1,8 @@
 """Restricts a process with Landlock, a sandbox of Linux 5.13 and later that needs no privileges.
 
 The numbers and structures are those of `linux/landlock.h`. They are the same on x86-64 and ARM.
+
+This module makes the system calls itself, because Landlock's Python bindings have no stable release.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 A former primary may go on answering reads, so a pool cannot notice a promotion by itself. The watch keeps a
 connection to each standby, and polls it. An address that leads to the primary may be moved to another server,
 which only a new connection shows. Logins are expensive, so the watch makes few while its heartbeat commits.
+
+A restore, or a promotion that is undone, can lower the timeline. The watch follows only if it finds no newer
+primary, and a synchronous standby acknowledges a commit there. Without such a standby, the process needs a
+restart.
 """
 
 from __future__ import annotations

@@ -10,6 +10,9 @@ PostgreSQL does not overwrite data in place. The bytes of a destroyed key remain
   complete.
 
 After a restore of the vault, all erasures in the log are repeated before anything can be read.
+
+A former primary could lack a new key, so a commit confirms the primary before a key is reported as missing.
+While no standby answers, reading an erased person's data therefore fails.
 """
 
 from __future__ import annotations

@@ -21,6 +21,7 @@ def classify_status(status: int) -> SendOutcome:
     """Classify an HTTP status: 2xx is success, 410 a permanent failure, and any other is temporary.
 
     Redirects are temporary failures. They are not followed, because their target was not validated.
+    Even a 404 is retried, because a faulty deployment often returns it.
     """
     if 200 <= status < 300:
         return SendOutcome.ACCEPTED

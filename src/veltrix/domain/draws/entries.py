@@ -71,7 +71,11 @@ class Entries:
                 heappush(self._late, (entry.arrival, registration_id))
 
     def fits(self, need: PoolDemand, pools: Sequence[DrawnPool]) -> bool:
-        """Return whether the seats left by the winners so far cover `need`, a seat count for each pool."""
+        """Return whether the seats left by the winners so far cover `need`, a seat count for each pool.
+
+        A closed draw gives out only the seats that it published. Otherwise a verifier would need every later
+        cancellation and added guest.
+        """
         seats = {pool.key: pool.seats for pool in pools}
         return all(self._won[pool] + count <= seats[pool] for pool, count in need)
 
@@ -98,5 +102,6 @@ class Entries:
         ranking = list(zip(map(key, self.public_ids.values()), self.public_ids, strict=True))
         heapify(ranking)
         # Redistribute the entries' arrival numbers by rank, so that the waitlist follows the drawn order.
+        # No registration has these numbers yet, so paging by arrival never meets a number twice.
         arrivals = sorted(entry.arrival for entry in self.listed.values())
         return (Turn(heappop(ranking)[1], arrival, rank) for rank, arrival in enumerate(arrivals, 1))

@@ -2,6 +2,9 @@
 
 The rules record the files' hashes, and the API serves the files. `docs/api/draw-protocol.md` defines the
 format.
+
+The list has one hash, which `sha256sum` can check. A Merkle tree would prove that an entry is listed, but
+checking the entry's rank needs the whole list anyway.
 """
 
 from __future__ import annotations

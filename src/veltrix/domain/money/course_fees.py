@@ -6,6 +6,8 @@ of 10, so the first evening bears the whole fee of 20.
 
 `Registration.seats` holds the tickets. `kept_minor` is a fee already charged, `promised_minor` a guaranteed
 refund, and `spendable_minor()` the money paid that is available for prices and fees.
+
+The payment is not spread over all occurrences instead, because that would book money that never moved.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ registration to Bo and he adds a dinner, the ticket still belongs to Ada's order
 order of Bo. An order can span several dates of a series, and keeps its id when tickets are rebooked.
 
 `holder` is the holder version, a counter that starts at 1 and rises with each transfer.
+
+The journal names a payer by an order id, because its rows must hold no personal data, and the hash of an
+address changes between events and with a correction.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ is split among the registrations of that booking.
 
 The phone gives each payment a `scan_id`, from which the command's id is derived. It can therefore send a
 payment again after losing its network: if a decision is stored under that id, the request is a retry.
+
+Reversing a payment leaves the ticket valid: the buyer has seen the confirmation, and the mistake was a
+helper's.
 """
 
 from __future__ import annotations

@@ -618,7 +618,11 @@ class EventOperations:
         return bool(await self._queries.registrations(Filter(event.id), after=-1, limit=1))
 
     def _partition_for_slug(self, organizer: str, slug: str) -> int:
-        """Return the log partition for a slug. Equal slugs share a partition, which detects the duplicate."""
+        """Return the log partition for a slug. Equal slugs share a partition, which detects the duplicate.
+
+        After partitions are added, a constraint of the ledger refuses the rare duplicate in another
+        partition.
+        """
         digest = hashlib.blake2b(f"{organizer}\0{slug}".encode(), digest_size=8).digest()
         return int.from_bytes(digest, "big") % self._log.identity.partitions
 

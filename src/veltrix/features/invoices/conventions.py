@@ -1,6 +1,9 @@
 """Chooses how a new invoice follows the conventions of the seller's and the buyer's country.
 
 The result is stored with the invoice, so that neither our updates nor those of a library change it.
+
+Invoices without stored conventions keep the German layout. No address is refused for its postcode or state,
+because the reference data has errors.
 """
 
 from __future__ import annotations

@@ -7,6 +7,9 @@ accounting journal through `add_fact`, one fact at a time. Each `JournalRow` wra
 VAT is due on an invoice's date or, without an invoice, when money moves. If Ada pays €119 in March, March
 lists an uninvoiced sale of €119. If she gets an invoice in April, April lists the invoice and an uninvoiced
 sale of -€119, so that her VAT is not counted twice.
+
+A closed month stores only its position in the journal, because a stored workbook would hold names that an
+erasure must reach. Changes to this module must therefore not alter the results for existing rows.
 """
 
 from __future__ import annotations

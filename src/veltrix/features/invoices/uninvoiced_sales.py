@@ -4,6 +4,8 @@ The journal records charges, and entries that move money between accounts called
 ticket (`seat` in journal rows) is a sale at that ticket's rates until it is refunded, whichever pot holds it.
 Money that never paid for anything, such as an overpayment, is not a sale. Rows are applied one fact at a
 time, and later facts never alter earlier results.
+
+Closed months are computed again, so changes to this module must not alter the results for existing rows.
 """
 
 from __future__ import annotations

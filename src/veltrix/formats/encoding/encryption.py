@@ -237,7 +237,11 @@ class KeyedHashes:
             raise DecryptionError("an access code does not open") from None
 
     def draw_secret(self) -> str:
-        """The secret of the event's only draw, in hex. Nobody may see it before the list is fixed."""
+        """The secret of the event's only draw, in hex. Nobody may see it before the list is fixed.
+
+        Deriving the secret from the event's key keeps it out of the log until it is revealed, and leaves
+        nothing more to back up. In return, an event cannot have a second draw.
+        """
         return self._draw.copy().finalize().hex()
 
     def single_use_code(self, content: bytes) -> str:

@@ -2,6 +2,9 @@
 
 A CommonMark parser does the work. Text that it would mistake for markup is escaped first: HTML, asterisks
 within words (as in the German `Teilnehmer*innen`), file paths and the punctuation in URLs.
+
+The parser is pyromark, which needs under 1 ms for the worst test text of 10,000 characters. mistune would
+block the event loop for 56 ms, and markdown-it-py for 188 ms.
 """
 
 from __future__ import annotations

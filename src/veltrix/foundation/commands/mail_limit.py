@@ -8,7 +8,12 @@ paid.
 Suppose somebody registers ada@example.org six times for one event, and the quota is five. The sixth
 registration is still accepted, but the command's encrypted personal data (`box`) is marked as `combined`. The
 notification service withholds the mails of such registrations, and Ada gets one combined mail a day with a
-link to all her tickets. docs/contributors/decisions.md gives the reasons.
+link to all her tickets.
+
+Refusing such registrations would stop a teacher who registers a class, and would let a stranger lock an
+address out. Dropping their mails could displace Ada's real ticket. Changes and cancellations must always
+work, so only their receipts are withheld. Resent tickets are dropped silently, because the response must not
+reveal who is registered. Each kind of mail has its own quota, so that one kind cannot block another.
 """
 
 from __future__ import annotations

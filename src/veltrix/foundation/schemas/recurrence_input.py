@@ -103,7 +103,11 @@ def written_rule(recurrence: Recurrence, zone: str) -> str:
 
 
 def _adjust_count(text: str, starts: str, zone: str, delta: int) -> str:
-    """Add `delta` to the rule's COUNT if the rule does not select the first occurrence."""
+    """Add `delta` to the rule's COUNT if the rule does not select the first occurrence.
+
+    RFC 5545 counts that occurrence, but stored rules do not. Converting here lets stored series work without
+    a migration, also after a rollback.
+    """
     first = parse_local_time(starts)
     rule = parse_rule(text, first, zone) if first and "COUNT" in text else None
     if rule is None or next(iter(rule.dates), None) == first:

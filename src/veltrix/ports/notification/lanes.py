@@ -2,6 +2,9 @@
 
 A lane holds one organizer's waiting notices of one priority to one target (a mail server or an endpoint).
 A store finds the head of each lane in an index, and fills a claim from the lanes in the order of `Turns`.
+
+Turns are kept in memory. In a table, all dispatchers would compete for one row, and a turn that is assigned
+on insertion would put retries that are not due at the front.
 """
 
 from __future__ import annotations

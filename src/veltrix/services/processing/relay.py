@@ -6,6 +6,8 @@ The facts table of the ledger (the main database) is a transactional outbox, ord
 
 Personal data (the `box` fields) is erased by destroying its encryption keys in the vault. The relay does so
 before it publishes the erasure's fact, so a crash cannot skip an erasure.
+
+The position is saved once a second, because saving it with every batch would cost a second fsync.
 """
 
 from __future__ import annotations

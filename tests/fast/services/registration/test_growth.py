@@ -1,4 +1,9 @@
-"""Every page, API operation and background task costs the same when the past is ten times as long."""
+"""Every page, API operation and background task costs the same when the past is ten times as long.
+
+The costs are SQLite's statements, rows and instructions; PostgreSQL is not measured. A form counts only if
+the sample data submits it. In `tests/support/growth`, add a new kind of accumulating data to `history.py`,
+and a limit that 20 events do not reach to `installation.py`.
+"""
 
 import pytest
 

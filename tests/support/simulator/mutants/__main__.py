@@ -2,6 +2,8 @@
 
 For each mutant, a search runs the simulator with one seed after another, until the invariant ("law") that the
 bug should break is violated. A mutant marked as equivalent has no observable effect, and need not be found.
+
+Commit the changes that the search makes to `seeds.json`. When you move a patched line, move its patch.
 """
 
 from __future__ import annotations

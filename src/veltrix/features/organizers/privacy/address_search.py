@@ -2,6 +2,9 @@
 
 Each event hashes addresses under its own key, so that the ledger does not reveal who attended several. The
 address is therefore hashed once for each event, and the hashes are looked up together.
+
+An encrypted index across events could not be complete: of an erased person or an old refused request, only
+the event's hash remains, and an export must still list their decisions.
 """
 
 from __future__ import annotations

@@ -6,6 +6,8 @@ she is only a guest in somebody else's registration.
 
 Her data in one event is called a presence. Each event knows her by a different hash of her address
 (`person`), so the hash is computed again for every event that is found.
+
+Unrelated purchases are not covered, because erasing each is a separate decision for the organizer.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ Each person's part is encrypted under the key of the payload that it comes from,
 Texts are stored, so a change of their content or of `search_key` needs a migration that removes them.
 
 A mark is a line that is matched exactly. Its letters are capitals, which no folded word of a query has.
+
+Names on invoices are left out, because an invoice's key outlives the erasure of its buyer. Choices appear by
+their keys, so that rewording a choice changes no text.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Adds the search texts to the order rows that were written without them.
 
 A search computes the texts that are still missing, so this work only makes searches faster.
+
+A text needs the vault, and costs about as much as the rest of its row, so totals never wait for texts.
 """
 
 from __future__ import annotations

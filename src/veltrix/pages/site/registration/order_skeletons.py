@@ -8,6 +8,8 @@ placeholders.
 
 The cache key is the order's "shape": every field except the ones listed here as personal, so a newly added
 field becomes part of the key automatically.
+
+The page is not compressed, because it has secret links beside typed text (the BREACH attack).
 """
 
 from __future__ import annotations
