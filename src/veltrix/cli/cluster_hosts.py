@@ -36,6 +36,8 @@ def generate(
 
     The files cover engines, certificates, passwords, units, the load balancer and the backup.
     Can be repeated: keeps passwords and keys, and renews the certificates.
+
+    Unpack each HOST.tar in the root directory of its host.
     """
     from veltrix.cli.common.output import console, print_json, warn
     from veltrix.ops.setup.cluster_files.hosts import open_credentials, write_archives

@@ -128,7 +128,8 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
             clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
         )
     plan = cluster.plan
-    setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
+    machines = f"{len(plan.hosts)} simulated hosts" if plan.hosts else "one machine"
+    setup_note = remark or f"{machines}, with the profile `{plan.profile}` and {rate:g} buyers a second"
     markdown_file = markdown or cluster.directory / "rehearsed.md"
     report.write_markdown(markdown_file, report.markdown(results, setup_note))
     _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)

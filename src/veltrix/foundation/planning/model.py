@@ -8,6 +8,10 @@ serves 50 people of a group, and the rest stay queued.
 In each tick, every resource is spent on payments, on mails (unless a rush delays them) and on requests. Once
 a resource is exhausted, only requests that do not need it are served. Visits in progress go before new
 visits, as in `foundation/commands/intake.py`.
+
+Each payment waits for several fsyncs of the measured disk, which also stands in for a cluster's database.
+Sending limits are unused at the start. The model omits the disk for orders, the proxy's work besides TLS,
+network delays, the mail server's speed, Kafka, other sales, and a draw's run and result mails.
 """
 
 from __future__ import annotations

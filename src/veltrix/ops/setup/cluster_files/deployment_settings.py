@@ -24,11 +24,16 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
     early_failover_silence_s: Annotated[
         float, Meta(ge=limits.EARLY_FAILOVER_SILENCE_MIN_S, le=limits.EARLY_FAILOVER_SILENCE_MAX_S)
     ] = limits.EARLY_FAILOVER_SILENCE_S
+    # The authority must not require an external account.
     acme_url: _HttpsUrl = "https://acme-v02.api.letsencrypt.org/directory"
+    # Each download must have the hash that the package of Veltrix lists.
     python_index_url: _HttpsUrl = ""
+    # A higher version is installed one host at a time; a lower one never is.
     kafka_version: Annotated[str, Meta(pattern=r"^\d+\.\d+\.\d+$")] = "4.3.1"
+    # Has VERSION/kafka_2.13-VERSION.tgz, whose .asc must match a key at `kafka_keys_url`.
     kafka_url: _HttpsUrl = _KAFKA_ARCHIVE_URL
     kafka_keys_url: _HttpsUrl = "https://downloads.apache.org/kafka/KEYS"
+    # An apt repository. If it fails, everything else is still installed.
     grafana_url: _HttpsUrl = "https://apt.grafana.com"
     grafana_fingerprint: Annotated[str, Meta(pattern=r"^[0-9A-Fa-f ]{40,}$")] = (
         "B53AE77BADB630A683046005963FA27710458545"

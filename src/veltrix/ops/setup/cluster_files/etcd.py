@@ -51,10 +51,10 @@ def flags(
         "initial-cluster-token": token,
         # Read at the first start only: a member that has data continues with it.
         "initial-cluster-state": "new",
-        "heartbeat-interval": "50",
-        "election-timeout": "500",
+        "heartbeat-interval": "50",  # the members are close to each other
+        "election-timeout": "500",  # the shortest lease is 1.5 times this, rounded up to seconds
         "auto-compaction-mode": "periodic",
-        "auto-compaction-retention": "1h",
+        "auto-compaction-retention": "1h",  # nothing reads old revisions
         "logger": "zap",
         "log-level": "warn",
     }

@@ -55,7 +55,7 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         "transaction.state.log.min.isr": str(min(2, len(nodes))),
         "min.insync.replicas": str(min(2, len(nodes))),
         "unclean.leader.election.enable": "false",
-        "auto.create.topics.enable": "false",
+        "auto.create.topics.enable": "false",  # such topics would have the wrong partitions and replicas
         # Detect a dead node quickly (Kafka's default: 9 s). Losing the active controller takes longer,
         # because an election comes first and then all sessions restart.
         "broker.session.timeout.ms": "1500",
@@ -64,7 +64,7 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         "controller.quorum.election.backoff.max.ms": "300",
         "controller.quorum.fetch.timeout.ms": "800",
         "controller.quorum.request.timeout.ms": "1000",
-        "replica.lag.time.max.ms": "5000",
+        "replica.lag.time.max.ms": "5000",  # then appends stop waiting for a lagging follower
         "controlled.shutdown.enable": "true",
         # All clients reconnect at once to a node that comes back. With a full backlog they wait 1 s, 2 s …
         "socket.listen.backlog.size": "1024",

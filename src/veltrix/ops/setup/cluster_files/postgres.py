@@ -107,16 +107,17 @@ def patroni_settings(
 def shared_settings() -> dict[str, Any]:
     """Return the settings that all nodes share through etcd."""
     return {
+        # With less, a busy machine loses its leader key. The minimum is loop_wait + 2 * retry_timeout.
         "ttl": 20,
         "loop_wait": 1,  # how long a new primary waits to see its first synchronous standby
-        "retry_timeout": 5,
-        "primary_start_timeout": 0,
+        "retry_timeout": 5,  # how long a slow etcd is tolerated
+        "primary_start_timeout": 0,  # promotes a standby without waiting for a restart
         "maximum_lag_on_failover": 1_048_576,
         "synchronous_mode": "quorum",
         "synchronous_mode_strict": True,
         "synchronous_node_count": 1,
-        "failsafe_mode": True,
-        "member_slots_ttl": "1d",
+        "failsafe_mode": True,  # the primary outlasts an outage of etcd if it reaches all members
+        "member_slots_ttl": "1d",  # a standby that returns within this time needs no new copy
         "postgresql": {
             "use_pg_rewind": True,
             "use_slots": True,
@@ -126,11 +127,11 @@ def shared_settings() -> dict[str, Any]:
                 "synchronous_commit": "on",
                 "wal_level": "replica",
                 "hot_standby": "on",
-                "wal_log_hints": "on",
+                "wal_log_hints": "on",  # lets a former primary be rewound and rejoin
                 "max_wal_senders": "10",
                 "max_replication_slots": "10",
                 "wal_keep_size": "256MB",
-                "max_slot_wal_keep_size": "4GB",
+                "max_slot_wal_keep_size": "4GB",  # about two hours of steady sales; protects the disk
             },
         },
     }
