@@ -108,7 +108,8 @@ class AccessCodeOperations:
         "checkCode",
         "Check a code",
         PUBLIC,
-        "Failed attempts are limited per IP address and event.",
+        "Failed attempts are limited per IP address and event. After 20 wrong codes, one attempt is allowed "
+        "every 30 seconds. Valid single-use codes are exempt.",
         open_to=Audience.EVERYBODY,
         idempotency=Idempotency.READ_ONLY,
         example={"code": "K7QM-3F9T-XA2B"},

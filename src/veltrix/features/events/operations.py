@@ -346,7 +346,9 @@ class EventOperations:
         EVENTS,
         "Send the changes as a merge patch (RFC 7396). A list replaces the whole list, and omitted fields "
         "of its entries get their defaults. To edit one entry, use `changeCategory`, `changeAccessCode` or "
-        "`changeQuestion`. Increase `form.version` when questions change.",
+        "`changeQuestion`. Increase `form.version` when questions change. A patch of one language keeps a "
+        "text's other languages. New times move no sales period; use `rescheduleEvent` for that. An ended or "
+        "cancelled event can only be archived.",
         accepts=EventOut,
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,

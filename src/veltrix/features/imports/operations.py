@@ -93,7 +93,10 @@ class ImportOperations:
         ORGANIZER,
         "From a spreadsheet (.xlsx, .ods, .xls), CSV, or JSON with one registration per line. Columns"
         " are recognized by common headings, such as Name, E-Mail and Ticket. Rows that were imported"
-        " before are skipped. The report has one line for each row, and a summary as the last line.",
+        " before are skipped. The report has one line for each row, and a summary as the last line. A row "
+        "counts as imported if it matches a registration's original address, name and tickets, or its "
+        "address and order number. A row that appears twice in one list creates two registrations. Expired "
+        "holds are registered again. A partial payment is deducted from the price.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         problems=("unknown_event", "imports_busy"),

@@ -43,7 +43,8 @@ class JournalOperations:
         "listJournal",
         "List the journal",
         ORGANIZER,
-        "Every charge, and every movement of money. Rows never change; a correction is a new row.",
+        "Every charge, and every movement of money. Rows never change; a correction is a new row. Payments "
+        "in test mode have no rows. A row keeps its `day` even if that month is closed.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(

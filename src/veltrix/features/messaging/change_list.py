@@ -106,7 +106,8 @@ class ChangeListOperations:
         "List changes",
         WEBHOOKS,
         "The changes of events, registrations, notes, payments, refunds, invoices, disputes and series, as "
-        "the CloudEvents of their webhooks. Store `resume_cursor` to continue without missing a change.",
+        "the CloudEvents of their webhooks. Store `resume_cursor` to continue without missing a change. "
+        "Changes of invitations and tasks are not listed.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(

@@ -59,7 +59,8 @@ class AuditLogOperations:
         "List the audit log",
         ORGANIZER,
         f"Successful changes by API keys and members, for {limits.AUDIT_LOG_DAYS} days. What people changed "
-        "themselves is in the history of their registration.",
+        "themselves is in the history of their registration. A crash can lose the entries of the last half "
+        "second.",
         scope=Scope.WRITE,
         filters_by_event=True,
         query=(

@@ -113,7 +113,7 @@ class ImageOperations:
         "Upload a logo or a picture",
         WEBSITE,
         "JPEG, PNG, HEIC, AVIF, WebP, TIFF, GIF or BMP. It is scaled down, converted to sRGB and loses its "
-        "metadata.",
+        "metadata. It can have 64 MiB and 210 megapixels (WebP and AVIF: 65).",
         scope=Scope.WRITE,
         upload_max_bytes=limits.IMAGE_MAX_BYTES,
         replay="upload",

@@ -419,7 +419,9 @@ class RegistrationOperations:
     @change_operation(
         "transfer",
         "Transfer a registration or one seat to another person",
-        "The new holder gets a new link and new tickets. The old ones stop working.",
+        "The new holder gets a new link and new tickets. The old ones stop working. The registration keeps "
+        "its id and waitlist position. With `seat`, that ticket and its add-ons move into a new "
+        "registration.",
         Audience.HOLDER,
         {"contact": {"name": "Mary Somerville", "email": "mary@example.org"}},
         Refusal.UNKNOWN_SEAT,

@@ -78,7 +78,8 @@ class RegistrationListOperations:
         "listRegistrations",
         "List or search registrations",
         ORGANIZER,
-        "`email` finds contacts, and attendees with an address of their own.",
+        "`email` finds contacts, and attendees with an address of their own. The list omits ticket codes and "
+        "waitlist positions, and marks each seat of an inactive registration as `cancelled`.",
         scope=Scope.READ,
         query=(*FILTER_PARAMS, _EMAIL, *SEARCH_PARAMS, CURSOR, LIMIT),
         returns="A page, in order of arrival",

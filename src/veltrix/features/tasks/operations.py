@@ -101,7 +101,7 @@ class TaskOperations:
         "listTasks",
         "List what needs you",
         ORGANIZER,
-        "A task is listed as long as its cause exists.",
+        "A task is listed as long as its cause exists. Show the `text` of a `kind` that you do not know.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(_EVENT_PARAM,),
@@ -135,7 +135,8 @@ class TaskOperations:
         "searchOrders",
         "Find a person or an order in any event",
         ORGANIZER,
-        "Searches the latest events first, for a few seconds in each request.",
+        "Searches the latest events first, for a few seconds in each request. Follow `next_cursor` even from "
+        "a page without matches.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(_SEARCH_PARAM, CURSOR),

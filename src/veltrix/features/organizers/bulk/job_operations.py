@@ -326,7 +326,8 @@ class JobOperations:
         "Stop a background job",
         ORGANIZER,
         "Completed items are not rolled back. Items in progress are finished. A job that has ended or is "
-        "`indivisible` stays as it is.",
+        "`indivisible` stays as it is. Paying or cancelling a booking and rebooking cannot be stopped, and "
+        "continue after a 503.",
         scope=Scope.WRITE,
         filters_by_event=True,
         returns="The job; `stopping` until the last items are finished",

@@ -155,7 +155,8 @@ class RescheduleOperations:
         "postponeEvent",
         "Postpone an event without a new date",
         EVENTS,
-        "Closes registration. Nothing that depends on the event's times happens until `rescheduleEvent`.",
+        "Closes registration. Nothing that depends on the event's times happens until `rescheduleEvent`. "
+        "Until then, the event is `undated`, and its times are the abandoned ones.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         awaits_decision=True,

@@ -145,7 +145,9 @@ class BookingOperations:
         "Book several dates",
         PUBLIC,
         "Registers a person for several events, such as the dates of a course, all or nothing. One payment "
-        "covers all dates, and can be started with the link of any date.",
+        "covers all dates, and can be started with the link of any date. Without an API key, events with "
+        "approval or a pending draw must be booked separately, and so must bank transfers to different "
+        "accounts.",
         scope=Scope.WRITE,
         replay="book",
         open_to=Audience.EVERYBODY,
