@@ -1,4 +1,6 @@
-"""Test vectors for verifiers of a draw (a ticket lottery), parsed from docs/api/draw-protocol.md.
+"""Test vectors for verifiers of a draw (a ticket lottery).
+
+The current version is parsed from docs/api/draw-protocol.md, and earlier ones are in tests/golden/draws.
 
 A draw publishes a proof and a list of entries, and takes its randomness from a public beacon. `CASES` holds
 valid and tampered proofs with the verdict that both the Python and the JavaScript verifier must reach. A 2 or
@@ -12,20 +14,15 @@ import re
 from hashlib import sha256
 from typing import NamedTuple
 
-from tests.support.paths import ROOT
+from tests.support.paths import GOLDEN, ROOT
 
 _TEXT = (ROOT / "docs/api/draw-protocol.md").read_text(encoding="utf-8").partition("## Test vectors")[2]
-_TEXT, _, _TEXT_2 = _TEXT.partition("### Vectors of version 2")
-_TEXT_2, _, _TEXT_3 = _TEXT_2.partition("### Vectors of version 3")
-_ROWS = [
-    [cell.strip(" `") for cell in line.strip("|").split("|")]
-    for line in _TEXT.splitlines()
-    if line.startswith("|") and "`" in line
-]
+_VERSION_1 = json.loads((GOLDEN / "draws/version-1.json").read_bytes())
+_VERSION_2 = json.loads((GOLDEN / "draws/version-2.json").read_bytes())
 
 
 class Vector(NamedTuple):
-    """One row of the document's table of entries: the ids of an entry and its expected places in the draw."""
+    """The ids of an entry and its expected places in the draw."""
 
     registration: str
     entry: str
@@ -34,16 +31,11 @@ class Vector(NamedTuple):
     place_without_signature: int  # the place if the organizer gives up waiting for the beacon
 
 
-PROOF = json.loads(re.search(r"```json\n(.*?)```", _TEXT, re.DOTALL)[1])
-# The rows come from three tables, which differ in shape: the entries (five columns), named hashes, and times
-# with the numbers of their beacon rounds.
-ENTRIES = [Vector(*row[:3], int(row[3]), int(row[4])) for row in _ROWS if len(row) == 5]
-EXPECTED_VALUES = {row[0]: row[1] for row in _ROWS if len(row) == 2 and not row[1].isdecimal()}
-ROUNDS = {row[0]: int(row[1]) for row in _ROWS if len(row) == 2 and row[1].isdecimal()}
+PROOF = _VERSION_1["proof"]
+ENTRIES = [Vector(**entry) for entry in _VERSION_1["entries"]]
+EXPECTED_VALUES = _VERSION_1["values"]
+ROUNDS = _VERSION_1["round_by_closing_time"]
 ENTRY_LINES = sorted(vector.entry for vector in ENTRIES)
-assert (len(ENTRIES), len(EXPECTED_VALUES), len(ROUNDS)) == (5, 4, 4), (
-    "the document's tables were not understood"
-)
 
 
 def join_lines(lines: list[str]) -> str:
@@ -109,10 +101,9 @@ CASES = {
     "unsorted": _case("list", **_with_matching_list(ENTRY_LINES[::-1])),
 }
 
-_FIELDS, _LIST, RESULTS_V2 = re.findall(r"```\w+\n(.*?)```", _TEXT_2, re.DOTALL)
-PROOF_V2, ENTRY_LINES_V2 = PROOF | json.loads(_FIELDS), _LIST.splitlines()
-SEED_V2, _PLACES = re.search(r"seed is `(\w+)`.*?`([\d ]+)`", _TEXT_2, re.DOTALL).groups()
-PLACES_V2 = dict(zip(ENTRY_LINES, map(int, _PLACES.split()), strict=True))
+PROOF_V2, ENTRY_LINES_V2 = _VERSION_2["proof"], _VERSION_2["list"]
+RESULTS_V2 = join_lines(_VERSION_2["results"])
+SEED_V2, PLACES_V2 = _VERSION_2["seed"], _VERSION_2["places"]
 
 
 def _case_2(
@@ -171,8 +162,8 @@ CASES |= {
     "2: published late": _case_2(weakness="published_late", published_at="2023-08-23T15:59:24.000Z"),
 }
 
-_FIELDS_3, _RESULTS_3 = re.findall(r"```\w+\n(.*?)```", _TEXT_3, re.DOTALL)
-_VERSION_3 = json.loads(_FIELDS_3) | {"lines": ["removed 2,0,0,0", *ENTRY_LINES_V2], "results": _RESULTS_3}
+_PROOF_3, _LIST_3, _RESULTS_3 = re.findall(r"```\w+\n(.*?)```", _TEXT, re.DOTALL)
+_VERSION_3 = json.loads(_PROOF_3) | {"lines": _LIST_3.splitlines(), "results": _RESULTS_3}
 _ERASED = _NO_ENTRIES | _with_matching_list_v2(["removed 2,0,6,0", *ENTRY_LINES_V2[:2]])
 
 

@@ -1,4 +1,4 @@
-"""Checks that our curl substitute can parse the examples of the README and the API manual."""
+"""Checks that our curl substitute can parse the examples of the API manual."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ import pytest
 
 from tests.support.docs import curl, pages
 from tests.support.docs.examples import examples
-from tests.support.paths import ROOT
 
-PAGES = [page for page in (ROOT / "README.md", *pages.api_pages()) if examples(page)]
+PAGES = [page for page in pages.api_pages() if examples(page)]
 # `api` is the quick start's wrapper of curl.
 _COMMAND = re.compile(r"\b(?:curl|api) ((?:[^|>\n'\"]|'[^']*'|\"(?:[^\"\\]|\\[\s\S])*\")*)")
 

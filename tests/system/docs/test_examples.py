@@ -14,6 +14,7 @@ import pytest
 from tests.support.docs import pages
 from tests.support.docs.examples import (
     QUICK_START,
+    compare,
     examples,
     install_curl_replacement,
     read_outputs,
@@ -22,24 +23,23 @@ from tests.support.docs.examples import (
     undocumented_errors,
 )
 from tests.support.invoices.business import text_of_pdf
-from tests.support.paths import ROOT
 
-README, MONEY = ROOT / "README.md", pages.DOCS / "api/money.md"
+MONEY = pages.DOCS / "api/money.md"
 WITH_OWN_TEST = {MONEY.name, "templates.md", "webhooks.md"}
 PAGES = [page for page in pages.api_pages() if examples(page) and page.name not in WITH_OWN_TEST]
 
 
-async def test_readme_and_quick_start_examples_work_in_sequence(platform, tmp_path):
-    """The README runs with a stand-in for curl. The quick start continues with the same organizer."""
-    readme_directory = tmp_path / "readme"
-    readme_directory.mkdir()
-    outputs = await run(README, platform, readme_directory, install_curl_replacement(readme_directory))
-    assert undocumented_errors(README, outputs) == []
+async def test_quick_start_works_with_its_own_key_and_without_curl(platform, tmp_path):
+    """Also runs the `sh local` blocks, which need the server's files. Other tests are given a key."""
+    page = tmp_path / QUICK_START.name
+    page.write_text(pages.read(QUICK_START).replace("```sh local", "```sh example"), encoding="utf-8")
+    outputs = await run(page, platform, tmp_path, install_curl_replacement(tmp_path))
+    assert undocumented_errors(page, outputs) == []
+    compare(page, outputs)
     printed = "".join(read_outputs(outputs).values())
     assert '"confirmed"' in printed
     assert re.search(r"^To: .*ada@example\.org", printed, re.MULTILINE)
     assert "PASS" in printed
-    await run_page_examples(pages.DOCS / "api/index.md", platform, tmp_path)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
