@@ -27,7 +27,7 @@ MUTANTS = (
         COURSE,
         Patch(
             "veltrix.features.payments.online.reactions",
-            "in sorted(_payments_to_check(registration)):",
+            "in sorted(payments):",
             "in ():",
         ),
     ),

@@ -60,7 +60,12 @@ class PaymentReactions:
             return record.value
 
         records = self._payments.records
-        for payment in sorted(_payments_to_check(registration)):
+        payments = set(_payments_to_check(registration))
+        # A chargeback also takes undecided money, but only the registration that paid knows of it.
+        for payment in sorted(_undecided_payments(registration) - payments):
+            if (record := await records.get(organizer, payment)) and record.value.withdrawn_minor:
+                payments.add(payment)
+        for payment in sorted(payments):
             await records.make_due(await records.get(organizer, payment), self._clock.now_ms(), note_version)
             self._payments.work.wake()
 
@@ -85,7 +90,9 @@ class PaymentReactions:
 
 def _registration_to_check(numbered: NumberedFact) -> str | None:
     registration = numbered.fact.registration
-    return registration.id if registration and _payments_to_check(registration) else None
+    if registration and (_payments_to_check(registration) or _undecided_payments(registration)):
+        return registration.id
+    return None
 
 
 def _closing_checkout(numbered: NumberedFact) -> _ClosingCheckout | None:
@@ -97,6 +104,13 @@ def _closing_checkout(numbered: NumberedFact) -> _ClosingCheckout | None:
     ):
         return _ClosingCheckout(registration.id, checkout.id, periods == 1)
     return None
+
+
+def _undecided_payments(registration: Registration) -> Set[str]:
+    """Return the ids of the online payments with money that the organizer has yet to refund or keep."""
+    funds = registration.account.funds if registration.account else ()
+    payment_ids = {part.payment for part in funds if part.pot is Pot.UNDECIDED}
+    return payment_ids and payment_ids & online_payment_ids(registration)
 
 
 def _payments_to_check(registration: Registration) -> Set[str]:

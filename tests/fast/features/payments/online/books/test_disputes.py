@@ -11,7 +11,7 @@ from tests.support.console.browsing import signed_in
 from tests.support.journal import platform_journal_problems
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
-from tests.support.platform import notices_of
+from tests.support.platform import notices_of, order_body
 from veltrix.domain.limits import NEWEST_RULES
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
@@ -86,6 +86,22 @@ async def test_a_refund_waits_for_the_end_of_a_dispute():
         assert await totals(shop) == {"returned": 2000}
         assert await shop.tasks() & DISPUTE_TASKS == set()
         assert await platform_journal_problems(shop.platform) == []
+
+
+@in_simulated_time
+async def test_charged_back_money_that_has_moved_to_another_registration_awaits_no_decision():
+    async with restorable_shop(refund_steps=[]) as shop:
+        ada, orders = await shop.buy("Ada", seats=2), f"/v1/events/{shop.event}/registrations"
+        await shop.post(f"/v1/registrations/{ada.id}/transfer", seat=2, contact=order_body("Bo")["contact"])
+        (bo,) = {order["id"] for order in (await shop.get(orders))["items"]} - {ada.id}
+        shop.double.dispute(ada.page)
+        await shop.settle()
+        await shop.post(f"/v1/registrations/{bo}/cancel")
+        await shop.settle()
+        assert (await shop.get(f"/v1/registrations/{bo}"))["registration"]["payment"]["paid_minor"] == 0
+        shop.double.win_dispute(ada.page)
+        await shop.settle()
+        assert (await shop.get(f"/v1/registrations/{bo}"))["registration"]["payment"]["paid_minor"] == 2500
 
 
 @in_simulated_time
