@@ -8,11 +8,16 @@ from datetime import timedelta
 from random import Random
 from typing import Any
 
+import httpx
+
+from tests.support.money_stories.money_steps import answer_question
 from tests.support.money_stories.player import Player, Setup
 from tests.support.money_stories.snapshot import Event, Json
+from tests.support.money_stories.steps import Chooser
 from tests.support.money_stories.transport import Response
 from tests.support.released.stored import ExpectedChange
 from tests.support.twins.installation import Installation
+from tests.support.twins.outputs import Outputs
 
 
 def _message(subject: str) -> Json:
@@ -34,6 +39,14 @@ class _StudioPlayer(Player):
         return await super().request_ok(method, path, body)
 
 
+class _StudioOutputs(Outputs):
+    async def add_response(self, response: httpx.Response) -> None:
+        """Hide the audit log's links to events from the crawler, whose sample depends on their order."""
+        await super().add_response(response)
+        if response.url.path == "/console/changes":
+            response._content = re.sub(rb'href="/console/(events|series)/[^"]*"', b"", response.content)
+
+
 class AddedBeforeBreak(Installation):
     """Follows its story with a farewell at the last date, a break, and sales for the added date."""
 
@@ -43,6 +56,8 @@ class AddedBeforeBreak(Installation):
     def __init__(self, loop, directory, seed: int) -> None:
         super().__init__(loop, directory, seed)
         self._random = Random(f"break {seed}")
+        self.outputs = _StudioOutputs()
+        self._client = self._connect()
 
     def adapted(self, setup: Setup) -> Setup:
         if setup.kind != "event":
@@ -50,6 +65,7 @@ class AddedBeforeBreak(Installation):
         return replace(setup, kind="pass", has_days=False, admission="", is_gala=False)
 
     async def after_story(self, player: Player) -> None:
+        await self._answer_questions(player)
         last = player.occurrences[-1]
         series = f"/v1/series/{(await player.read(f'/v1/events/{last.id}'))['series']}"
         # An ordinary event can be revived for at most 90 days.
@@ -68,6 +84,13 @@ class AddedBeforeBreak(Installation):
         await player.settle()  # delivers that review's mails
         self.outputs.clear()  # until now, only one installation had the date
         await self._begin_term(player, (await player.read(f"{series}/dates"))["items"][-1]["event"])
+
+    async def _answer_questions(self, player: Player) -> None:
+        """An unclear transfer holds a pass until its sale ends, which happens in only one installation."""
+        for _ in range(len(player.snapshot.unmatched_transfers)):
+            if player.snapshot.unmatched_transfers:  # one answer can settle several
+                await answer_question(player, Chooser(self._random))
+                await player.refresh_snapshot()
 
     async def _end_term(self, player: Player, last: Event) -> None:
         path = f"/v1/events/{last.id}"

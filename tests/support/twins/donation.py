@@ -107,7 +107,8 @@ class _DonatingGuests(_Guests):
 
 class _FilteredOutput(Output):
     def content(self) -> dict[str, Any]:
-        return _masked(_without_lines(super().content(), _DONATION))
+        content = _masked(_without_lines(super().content(), _DONATION))
+        return _without_paid_sum(content) if ": No refund: " in self.label else content
 
 
 class _FilteredOutputs(Outputs):
@@ -149,6 +150,11 @@ def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
         items = (_without_lines(item, hidden) for item in value)
         return [item for item in items if not hidden.search(repr(item))]
     return _IN_A_LIST.sub("", value) if isinstance(value, str) else value
+
+
+def _without_paid_sum(mail: Any) -> Any:
+    """A mail about a fee names the paid sum only if that is more than the fee, as with a donation."""
+    return json.loads(re.sub(r'"Paid(: |", ")AMOUNT\(\d+\)", |(?<=, )"", ', "", json.dumps(mail)))
 
 
 def _remainder(amount: str, unit_minor: int = 100) -> str:
