@@ -1,7 +1,7 @@
 """Builds the sender of each notification channel, such as e-mail and webhooks.
 
 To tell channels for people from channels for systems, use `Channels` or `Notice.to_endpoint` instead of
-comparing channel names. docs/contributors/recipes.md explains how to add a channel.
+comparing channel names. tests/fast/services/notification/test_channels.py shows how to add a channel.
 """
 
 from __future__ import annotations

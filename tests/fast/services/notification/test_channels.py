@@ -1,4 +1,4 @@
-"""Tests the recipe "Add a notification channel" in docs/contributors/recipes.md with an SMS channel.
+"""Tests that a notification channel can be added, with SMS as the example.
 
 A notice is one queued notification for one recipient on one channel. `harness.new_process()` builds an
 in-memory notification process, here with the SMS sender in addition to e-mail.
