@@ -22,8 +22,9 @@ from veltrix.features.invoices.provider_balance import ProviderBalance
 from veltrix.features.payments.bank.refund_files import is_file_id
 from veltrix.features.payments.operations import is_imported_reference
 from veltrix.formats.texts import texts
+from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.xlsx_export import Sheet
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.ports.journal import JournalRow
 
 _TEXT, _DAY, _PRICE = ColumnType.TEXT, ColumnType.DAY, ColumnType.PRICE

@@ -19,7 +19,8 @@ from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.spreadsheets import xlsx_export
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
+from veltrix.foundation.spreadsheets.column_types import ColumnType
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query

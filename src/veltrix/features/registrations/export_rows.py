@@ -22,7 +22,8 @@ from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
 from veltrix.foundation.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
+from veltrix.foundation.spreadsheets.column_types import ColumnType
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 
 if TYPE_CHECKING:
     from veltrix.features.registrations.rows import SeatRow

@@ -7,7 +7,7 @@ per "seat", which is the API's name for a ticket.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any, Final
 
 import msgspec
@@ -28,14 +28,10 @@ from veltrix.foundation.schemas.registration_responses import (
     RegistrationOut,
 )
 from veltrix.foundation.spreadsheets import xlsx_export
+from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.csv_writer import csv_line
-from veltrix.foundation.spreadsheets.exported_columns import (
-    DAY_PREFIX,
-    DRAW_COLUMNS,
-    MONEY_COLUMNS,
-    REGISTRATION_COLUMNS,
-    TICKET_COLUMNS,
-)
+from veltrix.foundation.spreadsheets.exported_columns import COLUMNS, ColumnGroup, ExportColumn
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query
@@ -141,11 +137,11 @@ class RegistrationExports:
             return StreamingResponse(
                 lambda: self._json_lines(cached_event, self.pages(row_filter), by), _NDJSON, headers
             )
-        columns, question_keys = _columns(cached_event, by, metadata_keys)
+        columns = _columns(cached_event.event.spec, by, metadata_keys)
         return StreamingResponse(
             lambda: self._csv_lines(
                 columns,
-                self._cell_pages(cached_event, self.pages(row_filter), by, question_keys, metadata_keys),
+                self._cell_pages(cached_event, self.pages(row_filter), by, columns),
                 file_format == "excel",
             ),
             _CSV,
@@ -175,8 +171,8 @@ class RegistrationExports:
                 yield line
             return
         if file_format not in _WORKBOOK_FORMATS:
-            columns, question_keys = _columns(cached_event, by, metadata_keys)
-            values = self._cell_pages(cached_event, pages, by, question_keys, metadata_keys)
+            columns = _columns(cached_event.event.spec, by, metadata_keys)
+            values = self._cell_pages(cached_event, pages, by, columns)
             async for line in self._csv_lines(columns, values, file_format == "excel"):
                 yield line
             return
@@ -200,11 +196,11 @@ class RegistrationExports:
         if file_format == "readable":
             readable = ReadableRows(spec, by, metadata_keys, language_of(language))
             return xlsx_export.Sheet(readable.sheet_spec, self.readable_pages(cached_event, pages, readable))
-        columns, question_keys = _columns(cached_event, by, metadata_keys)
-        sheet_spec = xlsx_export.export_sheet_spec(columns, spec.time_zone)
-        return xlsx_export.Sheet(
-            sheet_spec, self._cell_pages(cached_event, pages, by, question_keys, metadata_keys)
+        columns = _columns(cached_event.event.spec, by, metadata_keys)
+        sheet_spec = SheetSpec(
+            [Column(column.workbook_name or column.name, column.kind) for column in columns], spec.time_zone
         )
+        return xlsx_export.Sheet(sheet_spec, self._cell_pages(cached_event, pages, by, columns))
 
     async def readable_pages(
         self, cached_event: CachedEvent, pages: RegistrationBatches, readable: ReadableRows
@@ -234,111 +230,65 @@ class RegistrationExports:
             yield b"".join([_encoder.encode(row) + b"\n" for row in rows])
 
     async def _cell_pages(
-        self,
-        cached_event: CachedEvent,
-        pages: RegistrationBatches,
-        by: str,
-        question_keys: list[str],
-        metadata_keys: list[str],
+        self, cached_event: CachedEvent, pages: RegistrationBatches, by: str, columns: list[ExportColumn]
     ) -> AsyncIterator[list[list[Any]]]:
-        """Yield pages of rows, each a list of cells in the order of `_columns`."""
-        spec = cached_event.event.spec
-        day_keys = [day.key for day in spec.scheduled_days()]
-        place_column_names = _place_columns(spec, by)
+        """Yield pages of rows, each a list of cells."""
+        getters = [column.cell_getter() for column in columns]
         async for rows in self.rows.build_pages(cached_event, pages, by):
-            yield [
-                [
-                    *_standard_cells(row),
-                    *_extra_cells(row, question_keys, metadata_keys, day_keys),
-                    *_draw_cells(row, spec),
-                    *(_place_of(row, name) or None for name in place_column_names),
-                ]
-                for row in rows
-            ]
+            yield [[get_cell(row) for get_cell in getters] for row in rows]
 
     @staticmethod
     async def _csv_lines(
-        columns: list[str], pages: AsyncIterator[list[list[Any]]], for_spreadsheets: bool
+        columns: list[ExportColumn], pages: AsyncIterator[list[list[Any]]], for_spreadsheets: bool
     ) -> AsyncGenerator[bytes, None]:
+        heading = csv_line([column.name for column in columns])
         # The byte order mark makes Excel read UTF-8, and `keep_digits` preserves leading zeros.
-        yield ((_BYTE_ORDER_MARK if for_spreadsheets else "") + csv_line(columns)).encode()
+        yield ((_BYTE_ORDER_MARK if for_spreadsheets else "") + heading).encode()
         async for rows in pages:
             yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in rows]).encode()
 
 
-def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tuple[list[str], list[str]]:
-    """Return the column names, and the keys of the questions among them."""
-    question_keys = [
-        question.key
-        for question in cached_event.event.spec.form.questions
-        if by == "seat" or question.scope is QuestionScope.REGISTRATION
+def _columns(spec: EventSpec, by: str, metadata_keys: list[str]) -> list[ExportColumn]:
+    """Return the columns of an event's export, in their order."""
+    by_ticket = by == "seat"
+    columns = [*COLUMNS[ColumnGroup.TICKET if by_ticket else ColumnGroup.REGISTRATION]]
+    columns += [
+        _keyed_column("answers", question.key)
+        for question in spec.form.questions
+        if by_ticket or question.scope is QuestionScope.REGISTRATION
     ]
-    standard = REGISTRATION_COLUMNS if by == "registration" else TICKET_COLUMNS
-    extra = (*(f"answers.{key}" for key in question_keys), *(f"metadata.{key}" for key in metadata_keys))
-    check_in_columns = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
-    draw_columns = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
-    trailing_columns = (*MONEY_COLUMNS, *draw_columns) if by == "registration" else check_in_columns
-    return [
-        *standard,
-        *extra,
-        "note",
-        "tags",
-        *trailing_columns,
-        *_place_columns(cached_event.event.spec, by),
-    ], question_keys
-
-
-def _place_columns(spec: EventSpec, by: str) -> list[str]:
-    """Return the names of the columns for time slot, reserved seat, an add-on's ticket and price."""
-    columns = place_columns(spec)
-    if by == "seat" and spec.slot_rows:
-        columns.insert(1, "slot_starts_at")
+    columns += [_keyed_column("metadata", key) for key in metadata_keys]
+    columns += COLUMNS[ColumnGroup.NOTES]
+    if by_ticket:
+        columns += [_keyed_column("days", day.key, ColumnType.TIME) for day in spec.scheduled_days()]
+    else:
+        columns += COLUMNS[ColumnGroup.MONEY]
+        if spec.draw is not None:
+            columns += COLUMNS[ColumnGroup.DRAW]
+    places = place_columns(spec)
+    if by_ticket and spec.slot_rows:
+        places.append("slot_starts_at")
+    columns += [_place_column(column) for column in COLUMNS[ColumnGroup.PLACES] if column.name in places]
     return columns
 
 
-def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
-    """Return the cell for one of `_place_columns`. A registration's cell lists all its active tickets."""
-    if isinstance(row, SeatRow):
-        return str(row.amount_minor) if name == "price_minor" else getattr(row, name)
-    return place_cell(name, [ticket for ticket in row.seats if ticket.status == "active"])
+def _keyed_column(field: str, key: str, kind: ColumnType = ColumnType.TEXT) -> ExportColumn:
+    """Return the column for one key of a row's mapping, such as `answers.diet`."""
+
+    def cell(row: RegistrationOut | SeatRow) -> Any:
+        value = (getattr(row, field) or {}).get(key)
+        return ", ".join(value) if isinstance(value, list) else value
+
+    return ExportColumn(f"{field}.{key}", kind, cell)
 
 
-def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
-    """Return a registration's entry id and drawn rank, if the event gives out tickets by lottery."""
-    if spec.draw is None or isinstance(row, SeatRow):
-        return []
-    return [row.entry.id, row.entry.place] if row.entry and row.entry.listed else [None, None]
+def _place_column(column: ExportColumn) -> ExportColumn:
+    """Extend a column of tickets to registrations, whose cell lists all their active tickets."""
+    get_ticket_cell = column.cell_getter()
 
+    def cell(row: RegistrationOut | SeatRow) -> Any:
+        if isinstance(row, SeatRow):
+            return get_ticket_cell(row) or None
+        return place_cell(column.name, [ticket for ticket in row.seats if ticket.status == "active"]) or None
 
-def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
-    """Return the cells for `TICKET_COLUMNS` or `REGISTRATION_COLUMNS`."""
-    if isinstance(row, SeatRow):
-        return [getattr(row, column) for column in TICKET_COLUMNS]
-    contact = row.contact or None
-    return [
-        row.id, row.arrival, row.status,
-        contact.name if contact else None, contact.email if contact else None,
-        contact.locale if contact else None,
-        sum(ticket.status == "active" for ticket in row.seats),
-        " ".join(ticket.category for ticket in row.seats if ticket.status == "active"),
-        row.source, row.external_ref, row.hold_deadline, row.decided_at, row.changed_at, row.version,
-        row.erased,
-    ]  # fmt: skip
-
-
-def _extra_cells(
-    row: RegistrationOut | SeatRow, question_keys: list[str], metadata_keys: list[str], day_keys: list[str]
-) -> Iterable[Any]:
-    """Yield the answers, metadata, note and tags, then a registration's amounts or a ticket's check-ins."""
-    answers = row.answers or {}
-    metadata = row.metadata or {}
-    for question in question_keys:
-        answer = answers.get(question)
-        yield ", ".join(answer) if isinstance(answer, list) else answer
-    yield from map(metadata.get, metadata_keys)
-    yield row.note or ""
-    yield ", ".join(row.tags or [])
-    if isinstance(row, RegistrationOut):
-        yield from (getattr(row.payment or None, column, None) for column in MONEY_COLUMNS)
-    else:
-        yield from map((row.days or {}).get, day_keys)
+    return column._replace(cell=cell)

@@ -14,7 +14,8 @@ from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.spreadsheets import xlsx_export
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType
+from veltrix.foundation.spreadsheets.column_types import ColumnType
+from veltrix.foundation.spreadsheets.xlsx_writer import Column
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import EVENTS, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query

@@ -1,48 +1,120 @@
-"""The column names of Veltrix's own exports. The importer recognizes them, so an export can be imported
-again."""
+"""The columns of exports in the formats `csv`, `excel` and `xlsx`. The importer recognizes them, so an export
+can be imported again."""
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
+from enum import Enum, auto
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
 
-REGISTRATION_COLUMNS: Final = (
-    "id", "arrival", "status", "name", "email", "locale", "seats", "categories", "source", "external_ref",
-    "hold_deadline", "decided_at", "changed_at", "version", "erased",
-)  # fmt: skip
-MONEY_COLUMNS: Final = ("total_minor", "paid_minor", "due_minor", "currency", "reference")
-"""The money columns at the end of an export by registration."""
-DRAW_COLUMNS: Final = ("entry", "draw_place")
-"""The columns that follow `MONEY_COLUMNS` if the event has a draw."""
-TICKET_COLUMNS: Final = (
-    "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
-    "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
-)  # fmt: skip
-DAY_PREFIX: Final = "days."
-"""The prefix of the per-day check-in time columns at the end of an export by ticket."""
-AMOUNT_COLUMNS: Final = {
-    "amount_minor": "price",
-    "total_minor": "total",
-    "paid_minor": "paid",
-    "due_minor": "due",
+from veltrix.foundation.spreadsheets.column_types import ColumnType
+
+
+class ColumnGroup(Enum):
+    """Adjacent columns, which an export has or lacks depending on its rows and its event."""
+
+    REGISTRATION = auto()
+    TICKET = auto()
+    NOTES = auto()
+    MONEY = auto()
+    DRAW = auto()
+    PLACES = auto()
+
+
+class ExportColumn(NamedTuple):
+    name: str
+    kind: ColumnType = ColumnType.TEXT
+    cell: Callable[[Any], Any] | None = None
+    """Takes the cell from a `RegistrationOut` or a `SeatRow`. The default is the row's field `name`."""
+    workbook_name: str = ""
+    """The name of a column of minor units in workbooks, which show amounts instead."""
+
+    def cell_getter(self) -> Callable[[Any], Any]:
+        return self.cell or attrgetter(self.name)
+
+
+def _of_contact(field: str) -> Callable[[Any], Any]:
+    return lambda row: getattr(row.contact, field) if row.contact else None
+
+
+def _of_payment(field: str) -> Callable[[Any], Any]:
+    return lambda row: getattr(row.payment, field) if row.payment else None
+
+
+def _of_draw_entry(field: str) -> Callable[[Any], Any]:
+    return lambda row: getattr(row.entry, field) if row.entry and row.entry.listed else None
+
+
+def _active_ticket_types(row: Any) -> list[str]:
+    return [ticket.category for ticket in row.seats if ticket.status == "active"]
+
+
+COLUMNS: Final[dict[ColumnGroup, tuple[ExportColumn, ...]]] = {
+    ColumnGroup.REGISTRATION: (
+        ExportColumn("id"),
+        ExportColumn("arrival"),
+        ExportColumn("status"),
+        ExportColumn("name", cell=_of_contact("name")),
+        ExportColumn("email", cell=_of_contact("email")),
+        ExportColumn("locale", cell=_of_contact("locale")),
+        ExportColumn("seats", ColumnType.NUMBER, lambda row: len(_active_ticket_types(row))),
+        ExportColumn("categories", cell=lambda row: " ".join(_active_ticket_types(row))),
+        ExportColumn("source"),
+        ExportColumn("external_ref"),
+        ExportColumn("hold_deadline", ColumnType.TIME),
+        ExportColumn("decided_at", ColumnType.TIME),
+        ExportColumn("changed_at", ColumnType.TIME),
+        ExportColumn("version", ColumnType.NUMBER),
+        ExportColumn("erased"),
+    ),
+    ColumnGroup.TICKET: (
+        ExportColumn("registration"),
+        ExportColumn("arrival"),
+        ExportColumn("registration_status"),
+        ExportColumn("number", ColumnType.NUMBER),
+        ExportColumn("category"),
+        ExportColumn("status"),
+        ExportColumn("amount_minor", ColumnType.PRICE, workbook_name="price"),
+        ExportColumn("currency"),
+        ExportColumn("ticket"),
+        ExportColumn("checked_in_at", ColumnType.TIME),
+        ExportColumn("name"),
+        ExportColumn("email"),
+        ExportColumn("contact_name"),
+        ExportColumn("contact_email"),
+        ExportColumn("erased"),
+    ),
+    ColumnGroup.NOTES: (
+        ExportColumn("note", cell=lambda row: row.note or ""),
+        ExportColumn("tags", cell=lambda row: ", ".join(row.tags or [])),
+    ),
+    ColumnGroup.MONEY: (
+        ExportColumn("total_minor", ColumnType.PRICE, _of_payment("total_minor"), workbook_name="total"),
+        ExportColumn("paid_minor", ColumnType.PRICE, _of_payment("paid_minor"), workbook_name="paid"),
+        ExportColumn("due_minor", ColumnType.PRICE, _of_payment("due_minor"), workbook_name="due"),
+        ExportColumn("currency", cell=_of_payment("currency")),
+        ExportColumn("reference", cell=_of_payment("reference")),
+    ),
+    ColumnGroup.DRAW: (
+        ExportColumn("entry", cell=_of_draw_entry("id")),
+        ExportColumn("draw_place", cell=_of_draw_entry("place")),
+    ),
+    ColumnGroup.PLACES: (
+        ExportColumn("slot"),
+        ExportColumn("slot_starts_at"),
+        ExportColumn("spot"),
+        ExportColumn("addon_to"),
+        ExportColumn("price_minor", cell=lambda row: str(row.amount_minor)),
+    ),
 }
-"""Columns in minor units, and their names in workbooks, which show them as amounts."""
 _IMPORTED_COLUMNS: Final = {"name", "email", "locale", "category", "categories"}
 EXPORT_ONLY_COLUMNS: Final = frozenset(
-    {
-        *REGISTRATION_COLUMNS,
-        *TICKET_COLUMNS,
-        *MONEY_COLUMNS,
-        *DRAW_COLUMNS,
-        *AMOUNT_COLUMNS.values(),
-        "spot",
-        "slot",
-        "slot_starts_at",
-        "addon_to",
-        "price_minor",
-        "note",
-        "tags",
-    }
-    - _IMPORTED_COLUMNS
+    name
+    for group in COLUMNS.values()
+    for column in group
+    for name in (column.name, column.workbook_name)
+    if name and name not in _IMPORTED_COLUMNS
 )
 """Export columns that an import does not map to fields, and does not report as unknown."""
 ROW_IDENTITY_COLUMNS: Final = (

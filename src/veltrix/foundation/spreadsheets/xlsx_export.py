@@ -3,15 +3,14 @@ which writes the file."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any, BinaryIO, Final, NamedTuple
 
 import msgspec
 
 from veltrix.domain import limits
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
-from veltrix.foundation.spreadsheets.exported_columns import AMOUNT_COLUMNS, DAY_PREFIX
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
+from veltrix.foundation.spreadsheets.xlsx_writer import SheetSpec, write_export
 from veltrix.foundation.web.problems import Problem
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limits, TaskFailed
@@ -26,11 +25,6 @@ _LIMITS: Final = Limits(
     limits.SPREADSHEET_WRITE_CPU_S,
     limits.SPREADSHEET_WRITE_TOTAL_S,
 )
-_COLUMN_TYPES: Final = {
-    **dict.fromkeys(("seats", "version", "number"), ColumnType.NUMBER),
-    **dict.fromkeys(("hold_deadline", "decided_at", "changed_at", "checked_in_at"), ColumnType.TIME),
-    **dict.fromkeys(AMOUNT_COLUMNS, ColumnType.PRICE),
-}
 _encoder = msgspec.json.Encoder()
 
 
@@ -39,15 +33,6 @@ class Sheet(NamedTuple):
 
     spec: SheetSpec
     pages: AsyncIterator[list[list[Any]]]
-
-
-def export_sheet_spec(names: Iterable[str], time_zone: str) -> SheetSpec:
-    """The sheet specification for these export columns."""
-    return SheetSpec([Column(AMOUNT_COLUMNS.get(name, name), _type_of(name)) for name in names], time_zone)
-
-
-def _type_of(name: str) -> ColumnType:
-    return ColumnType.TIME if name.startswith(DAY_PREFIX) else _COLUMN_TYPES.get(name, ColumnType.TEXT)
 
 
 async def write_workbook(isolation: Isolation, *sheets: Sheet) -> BinaryIO:

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from datetime import date, datetime
 from decimal import Decimal
-from enum import StrEnum
 from typing import Any, BinaryIO, Final
 from zoneinfo import ZoneInfo
 
@@ -14,6 +13,7 @@ import xlsxwriter
 
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formats.formatting.number_parsing import answer_number
+from veltrix.foundation.spreadsheets.column_types import ColumnType
 
 _WIDTHS: Final = {
     "name": 28,
@@ -27,17 +27,6 @@ _DEFAULT_WIDTH: Final = 14
 _TIME_WIDTH: Final = 19
 _ANSWER_WIDTH: Final = 24
 _ROWS_MAX: Final = 1_048_576  # of one sheet
-
-
-class ColumnType(StrEnum):
-    """The type of a column. A price is in minor units of the sheet's currency or, if it has none, of the
-    currency in the row's `currency` column."""
-
-    TEXT = "text"
-    NUMBER = "number"
-    TIME = "time"
-    DAY = "day"
-    PRICE = "price"
 
 
 class Column(msgspec.Struct, array_like=True):

@@ -20,7 +20,8 @@ from python_calamine import CalamineWorkbook
 from tests.support.imports.sheets import XLSX
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import order_body, parse_ndjson, running_platform
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
+from veltrix.foundation.spreadsheets.column_types import ColumnType
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec, write_export
 
 pytestmark = pytest.mark.extended
 

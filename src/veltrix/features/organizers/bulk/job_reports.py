@@ -25,8 +25,9 @@ from veltrix.foundation.jobs.runner import Job, JobContext, JobRunner
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.spreadsheets import xlsx_export
+from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.csv_writer import csv_line
-from veltrix.foundation.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
+from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query, translate_faults
