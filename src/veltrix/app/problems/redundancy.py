@@ -76,8 +76,10 @@ class RedundancyCheck:
 
     async def _postgres_faults(self) -> AsyncIterator[str]:
         postgres = self._config.postgres
-        for is_vault in {False, postgres.vault_hosts != postgres.hosts}:
-            settings = postgres_settings(self._config, "veltrix-check", REGISTRATION_ROLE, vault=is_vault)
+        databases = [postgres_settings(self._config, "veltrix-check", REGISTRATION_ROLE, vault=False)]
+        if postgres.vault_hosts != postgres.hosts:
+            databases.append(postgres_settings(self._config, "veltrix-check", REGISTRATION_ROLE, vault=True))
+        for settings in databases:
             servers = await inspect_servers(settings, limits.PROBE_TIMEOUT_S, query_replication)
             newest_position = max(server.wal_position for server in servers)
             if (primaries := sum(server.primary for server in servers)) != 1:

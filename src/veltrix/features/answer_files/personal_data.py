@@ -1,6 +1,6 @@
 """Exports and erases the files that a person uploaded as form answers, for data protection requests.
 
-`subject` is the person. Each of its `presences` lists the orders of one event that the person holds or is a
+`subject` is the person. Each of its `events` lists the orders of one event that the person holds or is a
 guest in. The answer to a file question is the upload's token, and the fields named `seats` hold tickets.
 """
 
@@ -30,8 +30,8 @@ class AnswerFileData(PersonalDataStore):
         Once the total size limit is reached, the remaining files are listed without their content.
         """
         forms = {
-            presence.cached_event.event.id: presence.cached_event.event.spec.form
-            for presence in subject.presences
+            subject_event.cached_event.event.id: subject_event.cached_event.event.spec.form
+            for subject_event in subject.events
         }
         answers: list[object] = []
         for event_data in (event_data for event_data in export.events if event_data.event in forms):
@@ -67,8 +67,8 @@ class AnswerFileData(PersonalDataStore):
     async def _files_of(self, subject: DataSubject) -> dict[str, str]:
         """Return the upload tokens in the person's orders, by file id."""
         files: dict[str, str] = {}
-        for presence in subject.presences:
-            orders = [*presence.own_registrations, *presence.guest_registrations]
+        for subject_event in subject.events:
+            orders = [*subject_event.own_registrations, *subject_event.guest_registrations]
             for order, personal_data in zip(
                 orders, await decrypt_registrations(self._vault, orders), strict=True
             ):

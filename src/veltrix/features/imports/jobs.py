@@ -383,7 +383,8 @@ class ImportJobs:
             params.category,
             params.dates or "",
         )
-        read_options.tickets, read_options.again = params.tickets or {}, params.again
+        read_options.tickets = params.tickets or {}
+        read_options.reregister_cancelled = params.again
         read_options.arrangement, read_options.statuses = params.arrangement or None, params.statuses or {}
         return await read_spreadsheet(self._isolation, raw, read_options)
 

@@ -200,7 +200,8 @@ class ImportOperations:
         read_options = build_read_options(
             cached_event.event.spec, rows_max, _charset(request), options.unknown_columns, options.date_order
         )
-        read_options.again, read_options.arrangement = options.reregister_cancelled, options.arrangement
+        read_options.reregister_cancelled = options.reregister_cancelled
+        read_options.arrangement = options.arrangement
         read_options.guess = options.guess
         return await cancel_on_disconnect(request, read_spreadsheet(self._isolation, raw, read_options))
 

@@ -1,6 +1,6 @@
 """Includes invitations in a person's data export and erasure, even if the person never registered.
 
-The `DataSubject` is that person, and each of its `presences` holds their data at one event. A
+The `DataSubject` is that person, and each of its `events` holds their data at one event. A
 person identified only by a registration link (`by_link`) gets no invitations in their export, because anybody
 can register with any address.
 """
@@ -30,8 +30,8 @@ class InvitationData(PersonalDataStore):
             return
         # An export by address also searches the events for which the person has not registered.
         hashes = subject.hashes or {
-            presence.cached_event.event.id: presence.cached_event.hashes.person(subject.email)
-            for presence in subject.presences
+            event_data.cached_event.event.id: event_data.cached_event.hashes.person(subject.email)
+            for event_data in subject.events
         }
         async for event, (invitation, message) in self._store.of_person(subject.organizer, hashes):
             if all(exported_event.event != event for exported_event in export.events):
@@ -52,9 +52,9 @@ class InvitationData(PersonalDataStore):
 
     async def erase(self, subject: DataSubject) -> None:
         emails = [] if subject.email is None else [subject.email, *subject.earlier_emails]
-        for presence in subject.presences:
-            event = presence.cached_event.event
+        for event_data in subject.events:
+            event = event_data.cached_event.event
             for email in emails:
-                person = presence.cached_event.hashes.person(canonical_email(email) or email)
+                person = event_data.cached_event.hashes.person(canonical_email(email) or email)
                 async for _, (invitation, _) in self._store.of_person(event.organizer, {event.id: person}):
                     await self._removal.remove(event, invitation.number)

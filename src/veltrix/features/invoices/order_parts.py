@@ -80,11 +80,6 @@ class OrderFinder:
         self._event_cache = event_cache
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
 
-    async def first_of_booking(self, organizer: str, booking_id: str) -> Registration | None:
-        booking = await self._bookings.get(organizer, booking_id)
-        first = "" if booking is None else booking.value.dates[0].registration
-        return await self._queries.registration(first) if first else None
-
     async def parts(self, registration: Registration, order: str) -> OrderParts:
         """Return the parts of an order, starting from any of its registrations."""
         roots = await self._roots(registration, order)

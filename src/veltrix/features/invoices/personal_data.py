@@ -1,7 +1,7 @@
 """Includes invoices in the export and erasure of personal data.
 
 Issued invoices must be retained by law, so they have their own encryption keys and an erasure only lists
-them. `subject` is the person concerned, and each of their `presences` holds their registrations for one
+them. `subject` is the person concerned, and each of their `events` holds their registrations for one
 event.
 """
 
@@ -28,10 +28,10 @@ class InvoiceData(PersonalDataStore):
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         """Export the invoices issued while the person was the contact, even after a ticket transfer."""
-        for presence in subject.presences:
-            event_export = export.of_event(presence.cached_event.event.id)
-            versions = presence.registration_snapshots()
-            for registration in presence.registrations:
+        for event_data in subject.events:
+            event_export = export.of_event(event_data.cached_event.event.id)
+            versions = event_data.registration_snapshots()
+            for registration in event_data.registrations:
                 if holders := {version.holder for version in versions if version.id == registration.id}:
                     event_export.invoices += await self._invoices.export_person_invoices(
                         registration, holders
@@ -39,9 +39,9 @@ class InvoiceData(PersonalDataStore):
 
     async def erase(self, subject: DataSubject) -> None:
         """Delete the person's own billing addresses for invoices that were never issued."""
-        for presence in subject.presences:
-            for registration in presence.registrations:
-                if order_awaiting_invoice(registration) in presence.orders:
+        for event_data in subject.events:
+            for registration in event_data.registrations:
+                if order_awaiting_invoice(registration) in event_data.orders:
                     await self._invoices.keys.destroy_request_key(registration)
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:
@@ -52,13 +52,13 @@ class InvoiceData(PersonalDataStore):
         years = self._settings.current.invoice_years
         orders = {
             (registration.id, order): registration
-            for presence in subject.presences
-            for registration in presence.registrations
-            for order in sorted(presence.orders)
+            for event_data in subject.events
+            for registration in event_data.registrations
+            for order in sorted(event_data.orders)
         } | {
             (registration.id, order_of(registration)): registration
-            for presence in subject.presences
-            for registration in presence.guest_registrations
+            for event_data in subject.events
+            for registration in event_data.guest_registrations
         }
         erased.kept_invoices = [
             KeptInvoice(invoice.name, registration.kept_until(invoice, years))

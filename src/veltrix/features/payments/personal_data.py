@@ -1,6 +1,6 @@
 """Answers a person's request to export or erase their payments, bank accounts and unmatched transfers.
 
-Each class covers the stored record types in its `kinds`. `subject` is the person, and `subject.presences` has
+Each class covers the stored record types in its `kinds`. `subject` is the person, and `subject.events` has
 their registrations, order ids and encryption key ids for each event. Most data is erased by destroying those
 keys, so `erase` deals only with what they do not encrypt. The `Kept…` types are rows of the export or of the
 report about an erasure.
@@ -46,7 +46,7 @@ class PaymentData(PersonalDataStore):
     kinds = ("online_payment",)
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        export.payments += [payment for event_data in subject.presences for payment in _payments(event_data)]
+        export.payments += [payment for event_data in subject.events for payment in _payments(event_data)]
 
     async def erase(self, subject: DataSubject) -> None:
         """Do nothing: the payer's data is encrypted with their key, which the erasure destroys."""
@@ -59,13 +59,13 @@ class PaymentData(PersonalDataStore):
         """
         references = [
             KeptReference(payment.registration, payment.reference)
-            for event_data in subject.presences
+            for event_data in subject.events
             for payment in _payments(event_data)
             if _has_manual_reference(payment)
         ]
         references += [
             KeptReference(registration.id, registration.external_ref)
-            for event_data in subject.presences
+            for event_data in subject.events
             for registration in event_data.own_registrations
             if registration.external_ref
             and all(
@@ -75,7 +75,7 @@ class PaymentData(PersonalDataStore):
         ]
         erased.kept_references = list(dict.fromkeys(references)) or UNSET
         erased.not_returned = [
-            refund for event_data in subject.presences for refund in event_data.refunds_due()
+            refund for event_data in subject.events for refund in event_data.refunds_due()
         ] or UNSET
 
 
@@ -94,8 +94,8 @@ class BankAccountData(PersonalDataStore):
 
     async def find(self, subject: DataSubject) -> list[KeptBankAccount]:
         """Return the accounts that the person paid from or entered, or to which a refund was sent."""
-        organizer, presences = subject.organizer, subject.presences
-        references = {payment.reference for event_data in presences for payment in _payments(event_data)}
+        organizer, events = subject.organizer, subject.events
+        references = {payment.reference for event_data in events for payment in _payments(event_data)}
         if not references:
             return []
         transfers = await self._accounts.transfers(organizer, sorted(references - {""}))
@@ -103,7 +103,7 @@ class BankAccountData(PersonalDataStore):
             KeptBankAccount(AccountOrigin.PAYMENT, transfer.holder, transfer.iban, transfer.text)
             for transfer in transfers.values()
         ]
-        for order in sorted({order for event_data in presences for order in event_data.orders}):
+        for order in sorted({order for event_data in events for order in event_data.orders}):
             accounts += [
                 _exported_account(AccountOrigin.ENTERED, entered.account)
                 for entered in await self._accounts.all_entered(organizer, order)
@@ -127,7 +127,7 @@ class BankAccountData(PersonalDataStore):
         """Return the person's accounts in the per-registration format of releases up to 0.7.0."""
         holders = [
             (registration, holder_version)
-            for event_data in subject.presences
+            for event_data in subject.events
             for registration in event_data.registrations
             for holder_version in event_data.holder_versions(registration)
         ]
@@ -140,13 +140,13 @@ class BankAccountData(PersonalDataStore):
 
     async def _accounts_in_refund_files(self, subject: DataSubject) -> list[BankAccount]:
         """Return the person's accounts in the files of refund transfers that were prepared for the bank."""
-        key_ids = {key for event_data in subject.presences for key in event_data.keys}
-        orders = {order for event_data in subject.presences for order in event_data.orders}
+        key_ids = {key for event_data in subject.events for key in event_data.keys}
+        orders = {order for event_data in subject.events for order in event_data.orders}
         encrypted: list[tuple[str, str, EncryptedAccount]] = []
-        if not subject.presences:
+        if not subject.events:
             return []
         # No file is older than its events. One day allows for clocks that differ.
-        since_ms = min(event_data.cached_event.event.created_ms for event_data in subject.presences)
+        since_ms = min(event_data.cached_event.event.created_ms for event_data in subject.events)
         async for record in self._files.created_since(subject.organizer, since_ms - limits.DAY_MS):
             encrypted += [
                 (entry.event or record.document.event, entry.registration, entry.account)
@@ -173,7 +173,7 @@ class UnmatchedPaymentData(PersonalDataStore):
         """
         if not any(
             registration.has_price()
-            for event_data in subject.presences
+            for event_data in subject.events
             for registration in event_data.registrations
         ):
             return
@@ -200,7 +200,7 @@ class UnmatchedPaymentData(PersonalDataStore):
         review.
         """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
-        key_ids = sorted({key for event_data in subject.presences for key in event_data.keys})
+        key_ids = sorted({key for event_data in subject.events for key in event_data.keys})
         for record, payer in await self._unmatched_payments.with_payers(subject.organizer) if ibans else ():
             if _normalize_iban(payer.account) in ibans:
                 await self._unmatched_payments.add_encryption_key(record, key_ids)
@@ -283,8 +283,8 @@ def _belongs_to_subject(subject: DataSubject, transfer: UnmatchedPayment) -> boo
     A suggested transfer is encrypted with the key of whoever held the registration at that time.
     """
     if transfer.orders:
-        return any(not event_data.orders.isdisjoint(transfer.orders) for event_data in subject.presences)
-    return any(not event_data.keys.isdisjoint(transfer.keys) for event_data in subject.presences)
+        return any(not event_data.orders.isdisjoint(transfer.orders) for event_data in subject.events)
+    return any(not event_data.keys.isdisjoint(transfer.keys) for event_data in subject.events)
 
 
 def _exported_account(origin: AccountOrigin, account: BankAccount) -> KeptBankAccount:

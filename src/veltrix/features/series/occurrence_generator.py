@@ -500,8 +500,7 @@ _DAY: Final = timedelta(days=1)
 
 def pending_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
     """The upcoming occurrences whose event still has to be created or adopted."""
-    # `made` is the fingerprint of the event that the series wrote; it is empty until then.
-    return [occurrence for occurrence in upcoming_occurrences(series, now_ms) if not occurrence.made]
+    return [occurrence for occurrence in upcoming_occurrences(series, now_ms) if not occurrence.fingerprint]
 
 
 def unscheduled_occurrences(series: Series, now_ms: int) -> list[Occurrence]:

@@ -49,7 +49,7 @@ class Occurrence(msgspec.Struct, array_like=True):
     """The local start time according to the recurrence."""
     event: str = ""
     """The id of the occurrence's event; empty until the event is created."""
-    made: str = ""
+    fingerprint: str = ""
     """The fingerprint of the event's spec as the series last wrote it. A mismatch reveals a manual edit."""
     problem: str = ""
     """The error code, if the event's creation or last update failed."""

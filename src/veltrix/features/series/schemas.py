@@ -263,8 +263,10 @@ def occurrence_out(
 
 def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
     """Whether the occurrence's event was edited since the series last wrote it."""
-    # `made` is the hash of the event's settings at that time; empty if the series has not written them yet.
+    # The fingerprint is empty if the series has not written the event's settings yet.
     spec = view.event.spec
-    if occurrence.made in ("", spec_fingerprint(spec)):
+    if occurrence.fingerprint in ("", spec_fingerprint(spec)):
         return False
-    return occurrence.made != spec_fingerprint(replace(spec, codes_by_category=False))  # a repair is no edit
+    return occurrence.fingerprint != spec_fingerprint(
+        replace(spec, codes_by_category=False)
+    )  # a repair is no edit

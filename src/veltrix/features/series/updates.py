@@ -6,7 +6,7 @@ starts a background job. The job updates the template, calls the single event's 
 occurrence, and finally sends each attendee one mail about all their occurrences.
 
 An occurrence that was edited manually is skipped, overwritten or merged. Such an edit shows as a
-mismatch between the event's settings and the hash that the series stored for them (`Occurrence.made`). That
+mismatch between the event's settings and their hash in the series (`Occurrence.fingerprint`). That
 mismatch also exists briefly during an update, so the updates of a series run one after another.
 """
 
@@ -457,8 +457,8 @@ class SeriesUpdates:
             return Step.CONTINUE
         # A client that has waited for this job must not also wait for the reaction.
         updated_events = params.event, *(progress.previous_starts or ())
-        if record := await self._store.refresh_dates(context.organizer, params.series, *updated_events):
-            await self._generator.sync_passes(record)
+        if refreshed := await self._store.refresh_dates(context.organizer, params.series, *updated_events):
+            await self._generator.sync_passes(refreshed)
         notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
         if notifies and (params.announcement or {}).get("notify", True) is not False:
             if await self._follows_message(context):
@@ -511,7 +511,7 @@ class SeriesUpdates:
             else:
                 template = _updated_template(context, current)
             occurrences = [
-                msgspec.structs.replace(stored, made=spec_fingerprint(view.event.spec))
+                msgspec.structs.replace(stored, fingerprint=spec_fingerprint(view.event.spec))
                 if stored.number == source.number and not params.by_hand
                 else stored
                 for stored in current.dates
@@ -559,11 +559,11 @@ class SeriesUpdates:
         updated_view = await self._queries.event(occurrence.event)
         if updated_view is not None:
             fingerprint = (
-                occurrence.made
+                occurrence.fingerprint
                 if is_manually_edited(occurrence, view)
                 else spec_fingerprint(updated_view.event.spec)
             )
-            changed = partial(msgspec.structs.replace, made=fingerprint, problem="")
+            changed = partial(msgspec.structs.replace, fingerprint=fingerprint, problem="")
             await self._generator.update_occurrence(
                 context.organizer, params.series, occurrence.number, changed
             )

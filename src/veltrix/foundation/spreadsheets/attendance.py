@@ -135,7 +135,7 @@ class AttendanceReader:
         status = self._statuses[cells.get("status", "")]
         cancelled_field = self._cancellation_field(cells, status)
         # The option `again` also imports people who cancelled.
-        if cancelled_field and not self._options.again:
+        if cancelled_field and not self._options.reregister_cancelled:
             attendance.skip_reason = _fault(cancelled_field, "not_attending", cells)
         else:
             self._check_status(cells, status, attendance)

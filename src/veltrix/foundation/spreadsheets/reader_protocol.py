@@ -78,7 +78,7 @@ class ReadOptions(msgspec.Struct):
     """The ticket type that the organizer chose for each ticket name in the file; "" skips its rows."""
     arrangement: Arrangement | None = None
     """How orders are paid if their rows have no payment information."""
-    again: bool = False
+    reregister_cancelled: bool = False
     """Whether people who cancelled are imported too."""
     seats_max: int = 1
     """The most tickets per registration. Larger orders are split."""

@@ -236,7 +236,7 @@ def test_date_that_has_begun_is_not_reported_as_unscheduled(seconds_since_start)
         {"time_zone": "UTC"},
         start,
         Recurrence(start, rule),
-        [Occurrence(number=0, at=start, event="evt_1", made="made")],
+        [Occurrence(number=0, at=start, event="evt_1", fingerprint="made")],
     )
     now = datetime.fromisoformat(f"{start}Z") + timedelta(seconds=seconds_since_start)
     assert unscheduled_occurrences(series, round(now.timestamp() * 1000)) == []

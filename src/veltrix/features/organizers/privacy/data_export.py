@@ -4,7 +4,7 @@ If Ada asks the organizer, `by_email` searches all their events for her address.
 from her ticket mail, `by_link` exports only what that link gives access to, because a link does not prove
 that she owns the address.
 
-For each event, `find_presence` looks up her "presence" (`SubjectEventData`) by a keyed hash of her address:
+For each event, `find_event_data` looks up her data (`SubjectEventData`) by a keyed hash of her address:
 her registrations, and her requests with their outcomes (decisions). This module decrypts their personal data
 (`box`), adds her mails (notices), and fills the `Kept*` response schemas. Each store in `stores.py` then adds
 its own data, such as invoices. In stored fields, `seat` is a ticket number and `seats` are tickets.
@@ -30,7 +30,7 @@ from veltrix.features.organizers.privacy.address_search import AddressSearch
 from veltrix.features.organizers.privacy.data_subject import (
     DataSubject,
     SubjectEventData,
-    find_presence,
+    find_event_data,
     registration_of,
 )
 from veltrix.features.organizers.privacy.export_schemas import (
@@ -130,18 +130,18 @@ class PersonalDataExportOperations:
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
-        exports, presences = list[KeptEvent](), list[SubjectEventData]()
+        exports, subject_events = list[KeptEvent](), list[SubjectEventData]()
         search = AddressSearch(self._queries, self._vault, email)
         async for hash_keys in self._hash_keys(organizer, query.get("event")):
             await search.search(hash_keys)
         for event, found in sorted(search.matches.items()):
-            export, event_presences = await self._export_address(
+            export, subject_data = await self._export_address(
                 await self._event_cache.find(event), email, found
             )
             if export.registrations or export.decisions or export.seats:
                 exports.append(export)
-                presences += event_presences
-        subject = DataSubject(organizer, email, presences, hashes=search.hashes)
+                subject_events += subject_data
+        subject = DataSubject(organizer, email, subject_events, hashes=search.hashes)
         return await self._response(subject, exports)
 
     @Operation(
@@ -176,7 +176,7 @@ class PersonalDataExportOperations:
         subject = DataSubject(
             cached_event.event.organizer,
             None if person is None else canonical_email(person.email),
-            [presence for _, presence in parts],
+            [event_data for _, event_data in parts],
             by_link=access.link is not None,
         )
         return await self._response(subject, [export for export, _ in parts])
@@ -220,10 +220,10 @@ class PersonalDataExportOperations:
     ) -> tuple[KeptEvent, SubjectEventData]:
         """Export what one registration stores about an order's buyer, who may have transferred it."""
         cached_event = await self._event_cache.find(registration.event)
-        presence = await find_presence(self._queries, cached_event, person_hash, registration.id)
-        presence.orders = {order}
+        event_data = await find_event_data(self._queries, cached_event, person_hash, registration.id)
+        event_data.orders = {order}
         held_registrations = [registration] if order == order_of(registration) else []
-        return await self._export_person(presence, held_registrations, by_link=True), presence
+        return await self._export_person(event_data, held_registrations, by_link=True), event_data
 
     async def _response(self, subject: DataSubject, exports: list[KeptEvent]) -> JsonResponse[PersonExport]:
         organizer, email = subject.organizer, subject.email
@@ -263,10 +263,10 @@ class PersonalDataExportOperations:
     ) -> tuple[KeptEvent, list[SubjectEventData]]:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         matches = email_matcher(email)
-        presence = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
-        export = await self._export_person(presence, presence.own_registrations, by_link=False)
-        presences = [presence]
-        _remove_hash_collisions(export, presence, email)
+        event_data = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
+        export = await self._export_person(event_data, event_data.own_registrations, by_link=False)
+        subject_events = [event_data]
+        _remove_hash_collisions(export, event_data, email)
         known_ids = {registration.id for registration in export.registrations}
         for registration, decrypted, ticket_numbers in sorted(
             found, key=lambda match: match.registration.arrival
@@ -275,18 +275,18 @@ class PersonalDataExportOperations:
                 continue
             if decrypted.person is not None and matches(decrypted.person.email):
                 # The person is the contact, but an older release hashed their address differently.
-                presences.append(
-                    await find_presence(self._queries, cached_event, registration.person, registration.id)
+                subject_events.append(
+                    await find_event_data(self._queries, cached_event, registration.person, registration.id)
                 )
-                legacy_export = await self._export_person(presences[-1], [registration], by_link=True)
+                legacy_export = await self._export_person(subject_events[-1], [registration], by_link=True)
                 export.registrations += legacy_export.registrations
                 export.decisions += legacy_export.decisions
                 export.notices += legacy_export.notices
             else:
-                presence.guest_registrations.append(registration)
+                event_data.guest_registrations.append(registration)
                 export.seats += self._export_tickets(registration, decrypted, ticket_numbers)
-                export.notices += await self._export_notices(registration.id, presence.person, decisions=())
-        return export, presences
+                export.notices += await self._export_notices(registration.id, event_data.person, decisions=())
+        return export, subject_events
 
     async def _export_ticket(
         self, access: RegistrationAccess, decrypted: PersonalData
@@ -301,7 +301,7 @@ class PersonalDataExportOperations:
         decisions = [
             (decision, fact)
             for decision, fact in (
-                await find_presence(self._queries, cached_event, person_hash, registration.id)
+                await find_event_data(self._queries, cached_event, person_hash, registration.id)
             ).decisions
             if fact is not None and fact.fact.seat == access.seat
         ]
@@ -351,10 +351,14 @@ class PersonalDataExportOperations:
                 )
 
     async def _export_person(
-        self, presence: SubjectEventData, registrations: Sequence[Registration], *, by_link: bool
+        self, event_data: SubjectEventData, registrations: Sequence[Registration], *, by_link: bool
     ) -> KeptEvent:
         """Export the registrations that the person holds, with the person's requests and notices."""
-        cached_event, person_hash, decisions = presence.cached_event, presence.person, presence.decisions
+        cached_event, person_hash, decisions = (
+            event_data.cached_event,
+            event_data.person,
+            event_data.decisions,
+        )
         decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
             row_out(
@@ -468,7 +472,7 @@ class PersonalDataExportOperations:
         return {text.locale: MessageWords(text.subject, text.text) for text in content.texts}
 
 
-def _remove_hash_collisions(export: KeptEvent, presence: SubjectEventData, email: str) -> None:
+def _remove_hash_collisions(export: KeptEvent, event_data: SubjectEventData, email: str) -> None:
     """Remove data of another person to whose address release 0.1 gave the same hash."""
 
     def is_other(text: str) -> bool:
@@ -483,14 +487,16 @@ def _remove_hash_collisions(export: KeptEvent, presence: SubjectEventData, email
     export.registrations = [
         registration for registration in export.registrations if registration.id not in foreign_ids
     ]
-    presence.registrations = [
-        registration for registration in presence.registrations if registration.id not in foreign_ids
+    event_data.registrations = [
+        registration for registration in event_data.registrations if registration.id not in foreign_ids
     ]
-    presence.decisions = [decided for decided in presence.decisions if decided[0].subject not in foreign_ids]
-    presence.orders &= {
+    event_data.decisions = [
+        decided for decided in event_data.decisions if decided[0].subject not in foreign_ids
+    ]
+    event_data.orders &= {
         order
-        for registration in presence.registrations
-        for order in orders_of_person(registration, presence.person)
+        for registration in event_data.registrations
+        for order in orders_of_person(registration, event_data.person)
     }
     export.notices = [notice for notice in export.notices if notice.registration not in foreign_ids]
     export.decisions = [

@@ -34,7 +34,7 @@ DecisionWithFact = tuple[Decision, NumberedFact | None]
 
 @dataclass(slots=True)
 class SubjectEventData:
-    """A person's data in one event, also called their presence in that event."""
+    """A person's data in one event."""
 
     cached_event: CachedEvent
     person: str
@@ -105,7 +105,7 @@ class DataSubject:
     organizer: str
     email: str | None
     """The person's address, or None if it was erased or never given."""
-    presences: Sequence[SubjectEventData]
+    events: Sequence[SubjectEventData]
     """The person's data, by event."""
     by_link: bool = False
     """Whether the person is identified only by a registration link.
@@ -115,10 +115,10 @@ class DataSubject:
     earlier_emails: Sequence[str] = ()
     """Addresses that were later corrected to `email`. Only erasures use them."""
     hashes: Mapping[str, str] = field(default_factory=dict)
-    """The person's hash in each event that an export by address covers, also where they have no presence."""
+    """The person's hash in each event that an export by address covers, also where they have no data."""
 
 
-async def find_presence(
+async def find_event_data(
     queries: Queries, cached_event: CachedEvent, person: str, registration_id: str = ""
 ) -> SubjectEventData:
     """Find a person's data in an event, or only in one registration if `registration_id` is given."""

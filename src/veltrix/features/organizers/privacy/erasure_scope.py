@@ -4,8 +4,8 @@ The request names one event, but a purchase can span several. If Ada booked thre
 together, erasing her from the first must cover all three. The same applies to rebookings and passes, and if
 she is only a guest in somebody else's registration.
 
-Her data in one event is called a presence. Each event knows her by a different hash of her address
-(`person`), so the hash is computed again for every event that is found.
+Each event knows her by a different hash of her address (`person`), so the hash is computed again for
+every event that is found.
 
 Unrelated purchases are not covered, because erasing each is a separate decision for the organizer.
 """
@@ -22,7 +22,7 @@ from veltrix.features.organizers.privacy.data_subject import (
     DataSubject,
     SubjectEventData,
     earlier_contacts,
-    find_presence,
+    find_event_data,
 )
 from veltrix.features.registrations.attendee_lookup import (
     email_matcher,
@@ -50,7 +50,7 @@ class ErasureScope:
     """The person and events that an erasure covers."""
 
     subject: DataSubject
-    """The person to erase. The first of their presences is in the requested event."""
+    """The person to erase. The first of their events is the requested one."""
     readable_events: list[CachedEvent]
     """The other events in which the person's data can still be decrypted."""
     inaccessible_count: int
@@ -58,7 +58,7 @@ class ErasureScope:
 
     @property
     def other_events(self) -> list[str]:
-        return list(dict.fromkeys(presence.cached_event.event.id for presence in self.subject.presences))[1:]
+        return list(dict.fromkeys(event_data.cached_event.event.id for event_data in self.subject.events))[1:]
 
 
 class ErasureScopeFinder:
@@ -73,21 +73,23 @@ class ErasureScopeFinder:
     async def find(self, api_key: ApiKey, cached_event: CachedEvent, email: str) -> ErasureScope:
         # Make the following reads current: stale data could leave out some of the person's orders.
         await self._queries.sync_reads()
-        return await self._build_scope(api_key, email, *await self._find_presences(cached_event, email))
+        return await self._build_scope(
+            api_key, email, *await self._find_in_linked_events(cached_event, email)
+        )
 
     async def find_without_address(
         self, api_key: ApiKey, cached_event: CachedEvent, sale: Registration
     ) -> ErasureScope:
         """Find the scope for a box-office buyer who gave no address, and so has a hash per registration."""
-        presences = [await find_presence(self._queries, cached_event, sale.person)]
+        events = [await find_event_data(self._queries, cached_event, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
         for contact in await self._related_purchases.contacts_of(buyer) if buyer else ():
             other_event = await self._event_cache.find(contact.registration.event)
             (contact_data,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
             # A contact with an address is not this anonymous buyer, and is left alone.
             if contact_data is None or not contact_data.email:
-                presences.append(await find_presence(self._queries, other_event, contact.person))
-        return await self._build_scope(api_key, None, *presences)
+                events.append(await find_event_data(self._queries, other_event, contact.person))
+        return await self._build_scope(api_key, None, *events)
 
     async def _build_scope(
         self, api_key: ApiKey, email: str | None, requested: SubjectEventData, *others: SubjectEventData
@@ -95,32 +97,34 @@ class ErasureScopeFinder:
         visible = [requested]
         readable_events = list[CachedEvent]()
         inaccessible_count = 0
-        for presence in others:
+        for event_data in others:
             # Erasing destroys the encryption keys in the vault, so data is readable while a key remains.
-            is_readable = bool(presence.guest_registrations or await self._vault.keys(presence.all_keys))
-            if not api_key.can_access_event(presence.cached_event.event.id):
+            is_readable = bool(event_data.guest_registrations or await self._vault.keys(event_data.all_keys))
+            if not api_key.can_access_event(event_data.cached_event.event.id):
                 inaccessible_count += is_readable
                 continue
-            visible.append(presence)
+            visible.append(event_data)
             if is_readable:
-                readable_events.append(presence.cached_event)
-        earlier_emails = {address for presence in visible for address in await self._earlier_emails(presence)}
+                readable_events.append(event_data.cached_event)
+        earlier_emails = {
+            address for event_data in visible for address in await self._earlier_emails(event_data)
+        }
         subject = DataSubject(
             requested.cached_event.event.organizer, email, visible, earlier_emails=sorted(earlier_emails)
         )
         return ErasureScope(subject, readable_events, inaccessible_count)
 
-    async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
+    async def _find_in_linked_events(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
         is_persons_email = email_matcher(email)
         event_id = cached_event.event.id
-        requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
+        requested = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
         async for registration, _, _ in find_registrations(
             self._queries, self._vault, Filter(event_id), is_persons_email
         ):
             if registration.person != requested.person:
                 requested.guest_registrations.append(registration)
-        presence_by_event = {event_id: requested}
+        data_by_event = {event_id: requested}
         queue = list(_purchases(requested))
         visited = set[tuple[str, str]]()
         # A breadth-first search: each newly found event adds its purchases to the queue.
@@ -130,44 +134,44 @@ class ErasureScopeFinder:
             for contact in await self._related_purchases.contacts_of(purchase):
                 registration = contact.registration
                 visited.add((registration.id, contact.order))
-                if (presence := presence_by_event.get(registration.event)) is None:
+                if (event_data := data_by_event.get(registration.event)) is None:
                     other_event = await self._event_cache.find(registration.event)
-                    presence = await find_presence(
+                    event_data = await find_event_data(
                         self._queries, other_event, other_event.hashes.person(email)
                     )
-                    presence_by_event[registration.event] = presence
-                    queue += _purchases(presence)
+                    data_by_event[registration.event] = event_data
+                    queue += _purchases(event_data)
                 # The registration is somebody else's. Only its decrypted data shows whether the person is a
                 # guest in it.
-                if registration.person != presence.person:
+                if registration.person != event_data.person:
                     (decrypted,) = await decrypt_registrations(self._vault, [registration])
                     if ticket_numbers_of_person(registration, decrypted, is_persons_email):
-                        presence.guest_registrations.append(registration)
+                        event_data.guest_registrations.append(registration)
         return [
-            presence
-            for presence in presence_by_event.values()
-            if presence is requested or presence.decisions or presence.guest_registrations
+            event_data
+            for event_data in data_by_event.values()
+            if event_data is requested or event_data.decisions or event_data.guest_registrations
         ]
 
-    async def _earlier_emails(self, presence: SubjectEventData) -> list[str]:
+    async def _earlier_emails(self, event_data: SubjectEventData) -> list[str]:
         """Return the addresses that were later corrected to the person's present one."""
-        event_id = presence.cached_event.event.id
+        event_id = event_data.cached_event.event.id
         # `box` is a contact's encrypted personal data.
         payloads = [
-            contact.box async for contact in earlier_contacts(self._queries, event_id, presence.person)
+            contact.box async for contact in earlier_contacts(self._queries, event_id, event_data.person)
         ]
         people = await decrypt_payloads(self._vault, event_id, payloads)
         return [person.email for person in people if person is not None and person.email]
 
 
-def _purchases(presence: SubjectEventData) -> Iterator[BuyerContact]:
+def _purchases(event_data: SubjectEventData) -> Iterator[BuyerContact]:
     """The person's own orders, and those of the contacts who registered them."""
     own_purchases = [
         buyer_in(registration, order)
-        for registration in presence.registrations
-        for order in orders_of_person(registration, presence.person)
+        for registration in event_data.registrations
+        for order in orders_of_person(registration, event_data.person)
     ]
     guest_purchases = [
-        buyer_in(registration, order_of(registration)) for registration in presence.guest_registrations
+        buyer_in(registration, order_of(registration)) for registration in event_data.guest_registrations
     ]
     return (buyer for buyer in (*own_purchases, *guest_purchases) if buyer is not None)

@@ -248,7 +248,7 @@ class ErasureOperations:
             if contact.email:
                 raise invalid_body(FieldFault("/email", "missing"))
             await self.erase_in_stores(scope.subject)
-            for other in scope.subject.presences[1:]:
+            for other in scope.subject.events[1:]:
                 command = ErasePerson(other.person)
                 if not await self._commands.submit_named(
                     other.cached_event, command, envelope.id, other.person
@@ -291,7 +291,7 @@ class ErasureOperations:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         scope = await self._scopes.find(key, cached_event, email)
-        refunds = [refund for presence in scope.subject.presences for refund in presence.refunds_due()]
+        refunds = [refund for event_data in scope.subject.events for refund in event_data.refunds_due()]
         return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible_count or UNSET)
 
     async def subjects_of(

@@ -55,11 +55,11 @@ class NoteData(PersonalDataStore):
         self._notes = notes
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        for presence in () if subject.by_link else subject.presences:
-            keys = presence.keys
-            export.of_event(presence.cached_event.event.id).notes += [
+        for event_data in () if subject.by_link else subject.events:
+            keys = event_data.keys
+            export.of_event(event_data.cached_event.event.id).notes += [
                 KeptNote(registration.id, format_timestamp(change.at_ms), change.note.text, change.note.tags)
-                for registration in presence.registrations
+                for registration in event_data.registrations
                 for change in await self._notes.changes(subject.organizer, registration.id)
                 if change.key_id in keys and not change.erased
             ]
@@ -70,10 +70,10 @@ class NoteData(PersonalDataStore):
 
         The notes are re-encrypted under the guest's key, which the erasure destroys.
         """
-        for presence in subject.presences:
-            for registration in presence.guest_registrations:
+        for event_data in subject.events:
+            for registration in event_data.guest_registrations:
                 for ticket in registration.guests(with_ended=True):
-                    if ticket.box is not None and ticket.person == presence.person:
+                    if ticket.box is not None and ticket.person == event_data.person:
                         await self._notes.move_to_key(subject.organizer, registration.id, ticket.box.key_id)
 
 
@@ -87,8 +87,8 @@ class TemporaryFileData(PersonalDataStore):
         """Export nothing: these files also contain other people's data, and are kept for only a day."""
 
     async def erase(self, subject: DataSubject) -> None:
-        for presence in subject.presences:
-            await self._files.delete_for_event(subject.organizer, presence.cached_event.event.id)
+        for event_data in subject.events:
+            await self._files.delete_for_event(subject.organizer, event_data.cached_event.event.id)
 
 
 class MessageData(PersonalDataStore):
@@ -106,10 +106,10 @@ class MessageData(PersonalDataStore):
 
     async def erase(self, subject: DataSubject) -> None:
         documents, entropy = self._ports.documents, self._ports.entropy
-        for presence in subject.presences:
+        for event_data in subject.events:
             for email in _emails(subject):
                 await delete_messages_mentioning(
-                    documents, entropy, self._signer, self._notification, presence.cached_event.event, email
+                    documents, entropy, self._signer, self._notification, event_data.cached_event.event, email
                 )
 
 

@@ -2,7 +2,7 @@
 
 Organizers pay refunds by giving their bank a file of transfers. If a buyer's account is closed, the money
 comes back, and looks like a new payment. The statement import therefore compares each payment with the sent
-transfers. A match becomes a "question" (an unmatched payment), which the organizer confirms.
+transfers. A likely return is listed among the unmatched payments, where the organizer confirms it.
 
 A `Plan` says what the import will do with one payment. Its `matches` are the registrations whose payment
 references occur in the payment's text.

@@ -6,7 +6,7 @@ a new file may be the one behind an old id, or a second transfer of €25 on the
 
 Each payment in the file has a `Plan`, which says what the import will do with it. If the payment is clearly
 the old one, the plan claims the old id by storing it in its history record, `plan.seen`. If that is
-uncertain, the payment becomes a "question": an unmatched payment that the organizer reviews.
+uncertain, the payment stays unmatched, and the organizer reviews it.
 """
 
 from __future__ import annotations

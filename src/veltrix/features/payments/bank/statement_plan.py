@@ -1,6 +1,6 @@
 """The planned action for one payment of an imported bank statement.
 
-A "question" is an unmatched payment that the organizer must review.
+The API calls an unmatched payment, which the organizer must review, a `PaymentQuestion`.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Buyers write a payment reference into their transfer, which identifies an event and a registration. A new
 payment is recorded if its reference and amount are unambiguous and it resembles no payment in another file.
-Otherwise it becomes a "question": an unmatched payment that the organizer reviews. Statements may overlap, so
+Otherwise the payment stays unmatched, and the organizer reviews it. Statements may overlap, so
 payments from earlier imports must be recognized.
 """
 

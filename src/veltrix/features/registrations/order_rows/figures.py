@@ -174,7 +174,8 @@ def _add_money(figures: _Figures, registration: Registration, statement: Stateme
         figures["practice/paid"] = statement.paid_minor
     for state in statement.states:
         figures[f"payments/{state}"] = 1
-    figures["money/priced"] += is_seated and registration.has_price()
+    if is_seated and registration.has_price():
+        figures["money/priced"] += 1
     figures["money/due"] = statement.due_minor
     figures["money/fee"] = statement.fee_minor  # cancellation fees
     figures["money/donated"] = min(statement.paid_minor, donated_minor(registration))  # without test money

@@ -1,6 +1,6 @@
 """Handles data export and erasure requests for the phones on which a person has installed wallet passes.
 
-The `DataSubject` is that person, and `subject.presences` has their registrations, grouped by event. The
+The `DataSubject` is that person, and `subject.events` has their registrations, grouped by event. The
 export gets one `KeptWalletDevice` row for each wallet pass on each phone.
 """
 
@@ -19,12 +19,12 @@ class WalletData(PersonalDataStore):
         self._wallets = wallets
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        for event_data in subject.presences:
+        for event_data in subject.events:
             export.wallet_devices += await self._devices(event_data)
 
     async def erase(self, subject: DataSubject) -> None:
         """Remove the person's phones from their own and their guests' wallet passes."""
-        for event_data in subject.presences:
+        for event_data in subject.events:
             devices = {phone.device for phone in await self._devices(event_data)}
             for registration in (*event_data.registrations, *event_data.guest_registrations):
                 await self._wallets.forget_phones(registration.id, devices)
