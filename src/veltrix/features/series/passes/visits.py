@@ -229,7 +229,7 @@ class PassVisits:
             card=visit_pass.id,
             sale=visit_pass.event,
             date=event.id,
-            booked_start_ms=event.spec.planned_start_ms(),
+            booked_start_ms=known_or(event.spec.starts_ms(), now_ms),
             command=command,
         )
         visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice

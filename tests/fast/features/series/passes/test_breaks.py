@@ -199,6 +199,16 @@ async def test_the_sale_does_not_end_at_an_abandoned_last_start():
         assert (await EventClient(platform, sale).call("GET"))["ends_at"] == AUTUMN
 
 
+async def test_a_pass_does_not_expire_before_an_abandoned_start():
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform, offer=OFFER | {"months": 1})
+        *_, last = await date_clients(platform, series)
+        link = await buy_pass(platform, sale, begin=True)
+        assert (await book(platform, link, last.id)).json()["type"].endswith(":card_used_up")
+        await last.call("POST", "/postpone", notify=True)
+        assert (await book(platform, link, last.id)).json()["type"].endswith(":not_open")
+
+
 @pytest.mark.parametrize(
     ("index", "start", "refund_minor"),
     [(0, None, 3000), (0, "2031-05-20T19:00", 3000), (3, "2031-03-19T19:00", 2000)],
