@@ -3,11 +3,18 @@
 Empty the list after a release.
 """
 
-from tests.support.released.stored import ExpectedChange
+from tests.support.released.stored import NEW_IN_TEMPLATES, ExpectedChange
 
 INTENDED = [
     ExpectedChange(
         "Rules 15 decide unless the operator pins 14.", field=r".*\.rules_version", before=14, today=15
+    ),
+    NEW_IN_TEMPLATES,
+    ExpectedChange("One request can cancel several tickets.", field=r".*\.CancelBody\.description"),
+    ExpectedChange(
+        "A ticket's code has its own row, so that it does not wrap on a phone.",
+        r"manual templates: POST /v1/templates/reminder/en/preview #1",
+        r"body\.html",
     ),
 ]
 """The accepted differences.
