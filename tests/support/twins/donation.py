@@ -107,8 +107,7 @@ class _DonatingGuests(_Guests):
 
 class _FilteredOutput(Output):
     def content(self) -> dict[str, Any]:
-        content = _masked(_without_lines(super().content(), _DONATION))
-        return _without_paid_sum(content) if ": No refund: " in self.label else content
+        return _masked(_without_lines(super().content(), _DONATION))
 
 
 class _FilteredOutputs(Outputs):
@@ -150,11 +149,6 @@ def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
         items = (_without_lines(item, hidden) for item in value)
         return [item for item in items if not hidden.search(repr(item))]
     return _IN_A_LIST.sub("", value) if isinstance(value, str) else value
-
-
-def _without_paid_sum(mail: Any) -> Any:
-    """A mail about a fee names the paid sum only if that is more than the fee, as with a donation."""
-    return json.loads(re.sub(r'"Paid(: |", ")AMOUNT\(\d+\)", |(?<=, )"", ', "", json.dumps(mail)))
 
 
 def _remainder(amount: str, unit_minor: int = 100) -> str:
@@ -262,12 +256,18 @@ MAY_DIFFER = (
         before=MISSING,
     ),
     ExpectedChange(
-        "A larger invoice needs an address.", r".*/invoices?\?.*", r"body\.(needs_address|Invoice\[\])"
+        "A larger invoice needs an address.", r".*/invoices?[? ].*", r"body\.(needs_address|Invoice\[\])"
     ),
     ExpectedChange(
         "An invoice's page names the donation.",
         r".*(mail to|/invoices/).*",
         r".*(pages|ApplicableTradeTax)\[\]",
+    ),
+    ExpectedChange(
+        "A mail omits a sum that only repeats another amount.",
+        r".*: mail to .*",
+        before=MISSING,
+        today=lambda line: bool(re.fullmatch(r"(Total|Paid)?(: )?(AMOUNT\(\d+\))?", str(line))),
     ),
     ExpectedChange("Donors hear of a new date.", r".*/postpone-impact\b.*", "body.people"),
     ExpectedChange("Bulk actions include donors' orders.", r".*/actions\b.*", r"body\.Bulk action\[\]"),
