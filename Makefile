@@ -121,6 +121,7 @@ provisioning: $(DEV)
 	@$(BIN)/python -m scripts.provisioning deploy $(RUNBOOKS)
 
 # Resolve the dependencies again (UPGRADE=1: to the newest versions).
+# The lock files have hashes and no hosts, so they install the same files from any mirror.
 lock:
 	@sh scripts/lock.sh $(if $(UPGRADE),--upgrade)
 
@@ -201,6 +202,7 @@ bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every 
 	@$(BIN)/veltrix demo
 	@$(BIN)/python -m benchmarks $(if $(ALL),,$(README_FIGURES))
 
+# FAULTS="nothing processing-stop" selects faults, and RATE=8 fixes the load. HOSTS=3 needs strace.
 MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-leader-kill postgres-primary-kill \
 	postgres-node-kill etcd-leader-kill everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow

@@ -2,6 +2,9 @@
 
 The registration is identified by its id, by its holder's link, or by the receipt token of a 202 response.
 `trace_path.py` builds the timeline.
+
+Each time comes from the machine that recorded it, so a negative step means that two clocks differ. After a
+restore, repeated decisions show the time of the restore.
 """
 
 from __future__ import annotations

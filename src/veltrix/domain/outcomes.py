@@ -3,6 +3,13 @@
 Commands are read as records from a log, and one `Decision` is stored for each log offset. In the published
 refusal codes, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat, `card` a pass and
 `practice` test mode.
+
+To add a refusal:
+
+1. Add it to `Refusal`, and its HTTP status to `foundation/web/problem_codes.py`.
+2. Add the texts `problems/CODE/title` and `problems/CODE/detail`, and a row to `docs/api/problems.md`.
+3. List it in the `problems` of each operation that may return it.
+4. Add a case to `tests/fast/domain/test_precedence.py` and `tests/fast/foundation/web/test_problems.py`.
 """
 
 from __future__ import annotations

@@ -7,6 +7,9 @@ adjusts each order's check-ins and payment deadline.
 
 Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time or of the
 time zone. What belongs to the held days of a paused course stays.
+
+Expired prices and codes stay expired, ticket types that are off sale stay off sale, and expired reservations
+are not restored.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 `/readyz`, `veltrix top` and `veltrix doctor` show the same sentences. They name the cause and what to do, so
 that nobody needs to know the code.
+
+Explain each new check of `/readyz` here, or yield a `Diagnosis` from a service's `diagnose`, and add a case
+to `tests/fast/observability/test_failures.py`. A problem that takes a query or a file to find needs a
+`ProblemKind`, a check in `app/problems`, and a case in `tests/system/app/test_problems.py` instead.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 A backup is itself a data directory. Its name ends in `.incomplete` until it is finished, so an interrupted
 backup is never mistaken for a complete one, and the next backup removes it.
+
+Once a backup fails its audit, all backups count as failed until one passes an audit. Failed backups never
+displace a good one.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 A decision is the outcome of a command from the partitioned log. A pool is a capacity that ticket types share.
 `category` fields hold the key of a ticket type.
+
+Implement a new query in the memory, SQLite and PostgreSQL adapters, forward it in the simulator's
+`SimLedger`, and test it in `tests/support/conformance/suites/ledger.py`.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The parameters are scalars, followed by the rows of each table. The function begins with the fence check,
 which refuses the batch if this process no longer owns the log partition.
+
+The call runs in autocommit, so no lock outlives a paused owner. Nothing may cancel it: a cancelled commit
+would be visible but not replicated, so a timeout drops the socket instead.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Checks that a cluster would survive the loss of one more host."""
+"""Checks that a cluster would survive the loss of one more host.
+
+Even with full redundancy, stopping an etcd member can cause a failover of PostgreSQL if Patroni is just
+renewing its lease there.
+"""
 
 from __future__ import annotations
 

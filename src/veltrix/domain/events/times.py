@@ -3,6 +3,9 @@
 `starts_ms` and `ends_ms` return an `EventTime`, so the type checker finds every reader that forgets a
 postponement. The accessors whose names begin with `planned` return the stored time, even if abandoned. They
 serve to sort, measure and move, and to name the old time. They do not tell whether anything has happened.
+
+`is_reached`, `known_or` and the formatter accept an unknown time. The type checker does not see templates, so
+check those yourself.
 """
 
 from __future__ import annotations

@@ -9,6 +9,10 @@ Personal data is only in the encrypted `box`.
 
 Fields that are `UNSET` by default were added after the first release. Unset ones are not written, so stored
 registrations keep their bytes. "Rules 10" is version 10 of the business rules.
+
+A new `RegistrationStatus` joins the sets below that class, and needs the text `console/person_status/NAME`.
+Both databases' commits restrict which statuses may change their arrival number. Tests do not find every place
+that forgets a status, so search the source, the SQL and the templates for the most similar one.
 """
 
 from __future__ import annotations

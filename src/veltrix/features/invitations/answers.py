@@ -3,6 +3,9 @@
 Accepting creates a registration, so answers are derived from the event's `GuestList`, an index of its
 registrations by invitation number and by hashed e-mail address (`person`). An answer is stored only when
 somebody declines without having registered.
+
+A guest who declines can still accept, and one whose reservation expires has no answer. An invitation stays
+used after a ticket transfer, because it could otherwise admit any number of people.
 """
 
 from __future__ import annotations

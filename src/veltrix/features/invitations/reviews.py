@@ -4,6 +4,9 @@ invitees who have not answered when the event changes or is cancelled.
 Each event with invitations has a stored `Review`. It becomes due after any fact about the event, and when
 invitations are added or declined. Answers are derived with `answer_of`, as for the invitation counts, so
 webhooks and counts agree.
+
+Changes between two reviews merge into one webhook. An organizer's first endpoint also receives the existing
+answers.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@ once a mailbox exceeds its limit (`foundation/commands/mail_limit.py`).
 
 The mail contains no visitor input. Its link covers only one organizer's tickets, because organizers may be
 able to read what their mail account sends.
+
+A button on the linked page lifts the limit for that organizer. Otherwise, a combined order also gets no
+reminder, and no mail when it expires.
 """
 
 from __future__ import annotations

@@ -8,6 +8,9 @@ occurrence, and finally sends each attendee one mail about all their occurrences
 An occurrence that was edited manually is skipped, overwritten or merged. Such an edit shows as a
 mismatch between the event's settings and their hash in the series (`Occurrence.fingerprint`). That
 mismatch also exists briefly during an update, so the updates of a series run one after another.
+
+"Later" follows the actual times. If 3 May was moved to 20 May, cancelling it and all later occurrences leaves
+10 May alone.
 """
 
 from __future__ import annotations

@@ -2,6 +2,14 @@
 
 Tasks are computed from the current state, such as owed refunds or bounced mails. A task disappears with its
 cause, and cannot be closed by hand.
+
+To add a kind:
+
+1. Add a row to `TaskKind`, and the texts `console/tasks/KIND/text` and `console/tasks/KIND/link`. The texts
+   also go to chats, so they must name no attendee.
+2. Return a `Task` while its cause exists: in `event_tasks.py` if that takes a query for each event, and
+   otherwise in `organization_tasks.py`. Use `Task.from_cases` if each new case should be notified.
+3. Cause and remove the task in `tests/support/tasks/causes.py`.
 """
 
 from __future__ import annotations

@@ -3,6 +3,14 @@
 Any process of the registration service can lease a due record, by moving its due time into the future, and
 run one idempotent step on it. A failed step is retried indefinitely with exponential backoff, and is listed
 in `Stalls` until it succeeds.
+
+Work without a record needs a worker of its own, such as `features/events/draw_worker.py`:
+
+1. Construct the worker in `services/registration/wiring/features.py`, and list its `run` in
+   `services/registration/service.py`. Every process runs it, so a repeated step must have no effect.
+2. In `services/registration/wiring/facts.py`, list the method that follows facts, and the one that reads the
+   ledger after lost facts.
+3. Report delays with `meters.oldest_due`, and list new warnings in `docs/operators/logs.md`.
 """
 
 from __future__ import annotations

@@ -9,6 +9,12 @@ A job normally fails only on a refusal (a non-retryable `Problem`) that occurs b
 
 Each `JobKind` has a struct for its params and one for its progress. Both are stored as JSON, which other
 releases read: keep the stored names of fields, and give new fields a default.
+
+A new field of the params defaults to `UNSET`, because their hash identifies a repeated request. Write files
+with personal data through `TemporaryFiles`, so that an erasure deletes them.
+
+List a new kind in `Features.job_kinds` (`services/registration/wiring/features.py`). Add an example to
+`tests/fast/foundation/jobs/test_stored_jobs.py`, and a request to `test_outages.py` beside it.
 """
 
 from __future__ import annotations

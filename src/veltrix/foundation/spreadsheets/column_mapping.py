@@ -296,6 +296,7 @@ class HeadingMatcher:
             fields[column_by_topic[Topic.PEOPLE]] = "quantity"
         elif Topic.ADULTS in column_by_topic:
             fields[column_by_topic[Topic.ADULTS]] = "quantity"
+            # A column "Children" counts tickets only beside a column "Adults".
             if Topic.CHILDREN in column_by_topic and "guests" not in fields:
                 fields[column_by_topic[Topic.CHILDREN]] = "guests"
         elif Topic.GUESTS in column_by_topic and "guests" not in fields:

@@ -1,5 +1,10 @@
 """The columns of exports in the formats `csv`, `excel` and `xlsx`. The importer recognizes them, so an export
-can be imported again."""
+can be imported again.
+
+Imported tickets keep their add-ons, seats and time slots. If a `readable` workbook ends with columns of keys,
+the importer reads those instead of the labels. Orders that such a workbook shows as unpaid stay unpaid, and
+settled ones are not billed again.
+"""
 
 from __future__ import annotations
 

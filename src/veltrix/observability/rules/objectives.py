@@ -3,6 +3,9 @@
 An objective allows a share of failures over 30 days, the error budget. At a burn rate of 1 the budget lasts
 30 days, at 14.4 two days. An alert fires when both a long and a short window exceed a burn rate: the long one
 shows that it matters, the short one that it continues (Google's Site Reliability Workbook, chapter 5).
+
+The objectives cannot count requests that reach no process, commands that still wait, or waiting and dead
+notices. Separate alerts cover those.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 To tell channels for people from channels for systems, use `Channels` or `Notice.to_endpoint` instead of
 comparing channel names. tests/fast/services/notification/test_channels.py shows how to add a channel.
+
+A new channel needs a transport (`ports/notification/channel.py`), which tries once and returns an `Attempt`.
+Construct the transport in `app/notification_ports.py`, add it to `NotificationStores`, and list the channel's
+`Sender` in `to_people`.
 """
 
 from __future__ import annotations

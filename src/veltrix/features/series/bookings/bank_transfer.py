@@ -2,6 +2,9 @@
 
 A booking is a purchase of several occurrences of a recurring event. It has one registration per occurrence,
 and a single transfer pays for all of them.
+
+The transfer is due at the earliest deadline of the occurrences, which a change of date never extends. An
+occurrence that awaits the transfer can move only to one with the same bank account.
 """
 
 from __future__ import annotations

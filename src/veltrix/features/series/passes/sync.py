@@ -9,6 +9,9 @@ payment methods also differ from the last sync, the organizer has edited them, a
 
 The sale ends when the last occurrence starts. A new occurrence resumes it, but leaves it closed if the
 organizer had stopped it.
+
+The sale turns ticket transfers off, so only the organizer can transfer a pass with several visits. An
+inherited access code unlocks the pass, but gives no discount.
 """
 
 from __future__ import annotations

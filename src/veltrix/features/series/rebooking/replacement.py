@@ -5,6 +5,9 @@ a copy of the `old` registration for Friday on the organizer's behalf. Moving th
 registration are left to the job.
 
 `Problem("overloaded")` makes the job retry its step, and `Problem("date_taken")` makes it fail.
+
+The tickets keep their prices, their answers and any reserved seats that are free on Friday. A group's tickets
+that were transferred move too, and stay with their holders.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Finds the keys, links, webhooks and accounts that a removed or demoted member could still use."""
+"""Finds the keys, links, webhooks and accounts that a removed or demoted member could still use.
+
+An owner could use a sign-in link that they made for a colleague. So the passkeys, linked accounts and API
+keys that were added through such a link count too. If the list grows during the review, the reviewer is asked
+once more, and anything that appears after that is revoked.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Gives a new event with a venue and a link its two kinds of attendance, each with its own limit."""
+"""Gives a new event with a venue and a link its two kinds of attendance, each with its own limit.
+
+Ticket types that are added later share the seats of the room. If the venue is removed, all tickets get the
+link.
+"""
 
 from __future__ import annotations
 
