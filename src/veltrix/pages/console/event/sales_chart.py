@@ -53,7 +53,7 @@ class Chart(NamedTuple):
 
 
 def curve_of(event: EventOut, hours: Sequence[HourTotal]) -> Curve:
-    return Curve({_ms(hour.time) // HOUR_MS: hour.tickets for hour in hours}, event.start)
+    return Curve({_ms(hour.time) // HOUR_MS: hour.tickets for hour in hours if hour.tickets}, event.start)
 
 
 def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -> Chart | None:
@@ -61,7 +61,7 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
 
     The time axis ends now or, when comparing with an earlier event, at the event's start.
     """
-    if not any(current.hours.values()):
+    if not current.hours:
         return None
     now_hour = fmt.now_ms // HOUR_MS
     start_hour = known_or(current.starts_ms, fmt.now_ms) // HOUR_MS

@@ -6,15 +6,17 @@ hour since the epoch, and the event's start time. An earlier event can be drawn 
 
 import asyncio
 import re
+from types import SimpleNamespace
 
 from tests.support.console.browsing import running_console
 from tests.support.platform import EVENT, order_body
 from veltrix.domain import limits
+from veltrix.features.registrations.summaries import HourTotal
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.foundation.jobs.runner import Job
 from veltrix.pages.console.common.api import MemberApi
 from veltrix.pages.console.event import overview
-from veltrix.pages.console.event.sales_chart import HOUR_MS, Curve, chart_of
+from veltrix.pages.console.event.sales_chart import HOUR_MS, Curve, chart_of, curve_of
 from veltrix.ports.documents import Document
 
 PAID_EVENT = {
@@ -118,6 +120,14 @@ async def test_the_live_view_has_the_numbers_of_the_api():
         assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
         assert (await platform.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
         assert "in_line" not in (await platform.public.get(f"/v1/events/{event}/seats")).json()
+
+
+def test_an_hour_with_only_donations_does_not_stretch_the_chart_of_tickets():
+    hours = [
+        HourTotal(time="1970-01-01T05:00:00Z", registrations=1, tickets=2),
+        HourTotal(time="1970-02-01T05:00:00Z", registrations=1, tickets=0),
+    ]
+    assert curve_of(SimpleNamespace(start=0), hours).hours == {5: 2}
 
 
 def test_multi_day_chart_has_day_labels_and_line_ends_now():
