@@ -22,7 +22,7 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.registration import Arrangement
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.features.registrations.export_rows import place_columns
+from veltrix.features.registrations.readable_rows import place_columns
 from veltrix.formats.texts import CONSOLE_LANGUAGES
 from veltrix.foundation.schemas.countries import country_names, frozen_country_name
 from veltrix.foundation.schemas.registration_requests import RegisterBody

@@ -15,7 +15,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, EventStatus, QuestionScope
 from veltrix.features.events.operations import load_own_event
-from veltrix.features.registrations.export_rows import ReadableRows, place_cell, place_columns
+from veltrix.features.registrations.readable_rows import ReadableRows, place_cell, place_columns
 from veltrix.features.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
 from veltrix.features.registrations.selections import (
     FILTER_PARAMS,

@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.features.registrations.export_rows import ReadableRows
 from veltrix.features.registrations.exports import RegistrationExports
+from veltrix.features.registrations.readable_rows import ReadableRows
 from veltrix.features.series.records import SeriesStore
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
