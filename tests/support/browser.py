@@ -10,6 +10,7 @@ import select
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
@@ -434,10 +435,13 @@ class Browser:
 
     def _wait(self, event: str, **params: str) -> None:
         """Wait for an event with these parameters."""
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
         while not any(
             message.get("method") == event and params.items() <= message["params"].items()
             for message in self._events
         ):
+            remaining_s = deadline_s - time.monotonic()
+            assert remaining_s > 0 and self._process.has_message(remaining_s), f"{event} did not happen"
             self._events.append(self._next_message())
 
     def _next_message(self) -> dict[str, Any]:

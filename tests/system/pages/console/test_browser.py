@@ -210,6 +210,7 @@ async def open_event(tab, labels, title):
         f"{labels['checklist']['actions']['add']}: {labels['checklist']['steps']['seller']}"
     )
     await tab.fill({seller_labels["name"]: "Acme", seller_labels["address"]: title})
+    await tab.fill({seller_labels["contact"]: "office@example.org"})
     await tab.fill({labels["seller"]["parts"][part]: title for part in ("imprint", "privacy", "terms")})
     await check_page(tab)
     await tab.follow(save_label)

@@ -51,7 +51,7 @@ export function nameButton() {
   const waited = field("gets").value === "waitlist";
   const promise = field(`gets.${field("s0.category")?.value}`) ?? field("gets");
   const waits = (offer() || promise.value) === "waitlist";
-  if (waits && !waited) waitsSince = performance.now();
+  if (waits !== waited) waitsSince = waits ? performance.now() : -Infinity;
   field("gets").value = waits ? "waitlist" : "seat";
   byId("waits")?.toggleAttribute("hidden", !waits);
   orderButton.textContent =
