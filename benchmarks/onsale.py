@@ -205,7 +205,8 @@ async def _repeat(sale: OnSale, name: str, probe: Probe) -> None:
         began_s = time.time()
         try:
             await probe()
-        except (httpx.HTTPError, ClientError, ValueError, KeyError):
+        except (httpx.HTTPError, ClientError, ValueError, KeyError) as error:
+            sys.stderr.write(f"{name}: {error!r}\n")
             sale.failed_probes[name] += 1
         times.append((began_s, time.time() - began_s))
         await asyncio.sleep(_PROBE_PAUSE_S)
