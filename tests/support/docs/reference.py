@@ -25,8 +25,8 @@ _OPERATIONS = f"""\
 # Operations
 
 Each operation has a [scope](basics.md#authentication), and a name that this manual and generated clients use.
-Your server's `/docs` describes its purpose, parameters, fields and problems. "No guest" excludes `s1…`
-[links](basics.md#registration-links), and "no link" requires an API key.
+Your server's `/docs` describes its purpose, parameters and problems, and `/openapi.json` its fields.
+"No guest" excludes `s1…` [links](basics.md#registration-links), and "no link" requires an API key.
 
 {_NOTE}
 """
