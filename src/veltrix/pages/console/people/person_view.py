@@ -97,7 +97,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         order=order,
         status=status_badge(visitor, status_of(event, registration)),
         entry=_lottery_text(visitor, order),
-        menu=list(_menu(visitor, order)),
+        menu=[*_menu(visitor, order), *_guest_erasures(visitor, order)],
         alerts=await alerts_of(visitor, order, history),
         lines=_ticket_lines(
             _ticket(visitor, order, ticket, answers[ticket.number])
@@ -165,6 +165,19 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         yield Action(words["cancel"], post={"action": "cancel"}, icon="close", danger=True)
     if may_write:
         yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
+
+
+def _guest_erasures(visitor: Visitor, order: Order) -> Iterator[Action]:
+    """Yield an erasure for each attendee with their own address, whose data outlives the buyer's erasure."""
+    buyer_email = order.view.contact and order.view.contact.email
+    names = {seat.attendee.email: seat.attendee.name for seat in order.registration.seats if seat.attendee}
+    path = f"/console/events/{order.event.id}/invitations"  # erases anybody by e-mail address
+    for email, name in names.items():
+        if email and email != buyer_email and visitor.api.may(Scope.WRITE):
+            post = {"action": "erase", "erase": email, "who": name}
+            yield Action(
+                visitor.text["person"]["erase"], path, post=post, icon="trash", hint=name, danger=True
+            )
 
 
 def _ticket_lines(rows: Iterable[TicketRow]) -> list[TicketLine]:

@@ -4,8 +4,13 @@ A course is a series of events ("dates") that are booked together, so the person
 date.
 """
 
+import re
+
+import pytest
+
 from tests.support.console.browsing import running_console
 from tests.support.payments.shop import eventually
+from tests.support.platform import order_body
 from tests.support.series.bookings import book, booking_body
 from tests.support.series.courses import create_course_series
 
@@ -33,3 +38,30 @@ async def test_person_is_erased_from_all_dates_of_a_course():
             return "Zenobia" not in str([await people(event) for event in event_ids])
 
         await eventually(is_erased)
+
+
+@pytest.mark.parametrize("names", [("Ada", "Bo"), ("Bo", "Ada")], ids=["buyer_first", "guest_first"])
+async def test_buyer_and_guest_with_own_address_are_erased_separately(names):
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        addresses = {name: f"{name.lower()}@example.org" for name in names}
+        seats = [{"category": "std", "attendee": {"name": name, "email": addresses[name]}} for name in names]
+        order = (await platform.register(event, order_body("Ada") | {"seats": seats})).json()["registration"]
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{order['id']}"
+
+        async def shows_only_remaining_addresses():
+            return set(re.findall(r"\b(?:ada|bo)@example.org", await owner.open(path))) == {
+                *addresses.values()
+            }
+
+        for name in names:
+            forms = re.findall(r'<form [^>]*action="([^"]+)"(.*?)</form>', await owner.open(path), re.DOTALL)
+            erasures = [(url, form) for url, form in forms if "Erase personal data" in form]
+            assert len(erasures) == len(addresses)
+            url, form = erasures[0 if name == "Ada" else -1]
+            page = await owner.send(dict(re.findall(r'name="(\w+)" value="([^"]*)"', form)), url)
+            assert owner.confirmation.startswith(f"Erase the data of {name}?")
+            assert "The data is erased." in page
+            del addresses[name]
+            await eventually(shows_only_remaining_addresses)
