@@ -38,7 +38,6 @@ PAGE_MAX_ROWS: Final = 500
 HELD_REQUESTS_MAX: Final = 20_000  # requests that wait for their decision; further ones get a 202
 FEED_QUEUE_MAX_BATCHES: Final = 256
 STREAM_CLIENTS_MAX: Final = 20_000  # clients of server-sent event streams
-STREAM_QUEUE_MAX: Final = 16
 STREAM_HEARTBEAT_S: Final = 15.0
 STREAM_COALESCE_S: Final = 0.2  # changes within this time are sent as one update
 STREAM_FACTS_KEPT: Final = 512  # the latest facts that a stream keeps in memory

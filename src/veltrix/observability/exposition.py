@@ -8,11 +8,10 @@ process metrics. A test compares both outputs.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from prometheus_client import CollectorRegistry, ProcessCollector, exposition
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.metrics_core import Metric as ExposedMetric
 from prometheus_client.registry import Collector
 
@@ -22,44 +21,6 @@ AnyFamily = Family[Number] | Family[Histogram]
 """A metric with one child (time series) for each combination of label values."""
 _OPENMETRICS = "application/openmetrics-text"
 _START_TIME_METRIC = "process_start_time_seconds"
-
-
-class LibraryCollector(Collector):
-    """Exports the families through prometheus_client, for the test that compares the outputs."""
-
-    def __init__(self, families: Iterable[AnyFamily]) -> None:
-        self._families = tuple(families)
-
-    def collect(self) -> Iterator[ExposedMetric]:
-        """One metric per family."""
-        yield from map(_to_library_metric, self._families)
-
-
-def _to_library_metric(family: AnyFamily) -> ExposedMetric:
-    metric = family.metric
-    labels = list(metric.labels)
-    if metric.type is Type.HISTOGRAM:
-        histogram = HistogramMetricFamily(metric.name, metric.meaning, labels=labels)
-        for values, child in family.items():
-            assert isinstance(child, Histogram)
-            histogram.add_metric(list(values), buckets=_cumulative(child), sum_value=child.total)
-        return histogram
-    family_class = CounterMetricFamily if metric.type is Type.COUNTER else GaugeMetricFamily
-    number = family_class(metric.name, metric.meaning, labels=labels)
-    for values, child in family.items():
-        assert isinstance(child, Number)
-        number.add_metric(list(values), child.value)
-    return number
-
-
-def _cumulative(histogram: Histogram) -> list[tuple[str, float]]:
-    """Cumulative buckets: each counts all values up to its bound."""
-    buckets: list[tuple[str, float]] = []
-    count = 0
-    for bound, bucket_count in zip((*histogram.bounds, math.inf), histogram.counts, strict=True):
-        count += bucket_count
-        buckets.append(("+Inf" if bound == math.inf else repr(bound), float(count)))
-    return buckets
 
 
 class _FamilyWriter:

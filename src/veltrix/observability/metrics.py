@@ -44,8 +44,7 @@ def _read_or_none(read: Callable[[], T]) -> T | None:
 class Readings:
     """Holds the callbacks that supply metric values at each scrape, and renders the `/metrics` page."""
 
-    def __init__(self, families: Mapping[str, Family[Number] | Family[Histogram]]) -> None:
-        self._families = families
+    def __init__(self) -> None:
         self._numbers: list[tuple[Number, Read]] = []
         self._tables: list[tuple[Family[Number], Callable[[], Mapping[tuple[str, ...], float]]]] = []
         self._page: Page | None = None
@@ -90,7 +89,7 @@ class EngineMetrics:
 
     def __init__(self) -> None:
         self._families: dict[str, Family[Number] | Family[Histogram]] = {}
-        self._readings = Readings(self._families)
+        self._readings = Readings()
         self._connect_seconds = self._histogram(catalogue.CONNECT_SECONDS).child()
         self._connects_failed = self._number(catalogue.CONNECTS_FAILED)
         self._connections = self._number(catalogue.CONNECTIONS)

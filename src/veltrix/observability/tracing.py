@@ -21,7 +21,6 @@ from veltrix.ports.system import Clock, Entropy
 
 ENTROPY_BYTES: Final = 24
 SPAN_ENTROPY_BYTES: Final = 8
-HEADER: Final = "traceparent"
 
 _VERSION_00 = re.compile(r"([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?", re.ASCII)
 _SAMPLED: Final = 0x01

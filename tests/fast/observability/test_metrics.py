@@ -23,13 +23,13 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families 
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
 from tests.support.clock import wall_clock
+from tests.support.observability.library_collector import LibraryCollector
 from tests.support.observability.samples import CLIENT, samples, value
 from tests.support.paths import ROOT
 from veltrix import __version__
 from veltrix.app.process import watch_event_loop
 from veltrix.observability import catalogue, instruments
 from veltrix.observability.catalogue import CATALOGUE, FINE_S, MINUTES_S, Type
-from veltrix.observability.exposition import LibraryCollector
 from veltrix.observability.instruments import histograms, numbers
 from veltrix.observability.merged import MergedPage, Values, values_of
 from veltrix.observability.metrics import Metrics

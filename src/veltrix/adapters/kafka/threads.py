@@ -65,7 +65,6 @@ _DISCONNECTED_REPORTS_MAX: Final = 2
 """A consumer is replaced after this many consecutive statistics reports without a connection."""
 
 T = TypeVar("T")
-Delivery = Callable[[KafkaError | None, Message], None]
 
 
 class PolledProducer(Generic[T]):

@@ -88,7 +88,6 @@ _COLUMNS: Final[dict[str, tuple[str, int]]] = {
 # These tables always have one row. They count as empty unless that row matches the filter.
 _SINGLE_ROW_FILTERS: Final = {"notification.progress": "WHERE seq > 0 OR place > 0"}
 _OWNER: Final = "veltrix move"
-_PAGE_ROWS: Final = 1_000
 
 
 class DatabaseImport:

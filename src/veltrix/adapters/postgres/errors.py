@@ -24,7 +24,6 @@ from veltrix.ports.errors import (
 FENCED: Final = "VX001"
 REJECTED: Final = "VX002"
 MISMATCH: Final = "VX003"
-LOCK_NOT_AVAILABLE: Final = "55P03"
 READ_ONLY: Final = "25006"
 
 _CUSTOM_STATES: Final[dict[str, type[PortError]]] = {FENCED: Fenced, REJECTED: Rejected, MISMATCH: Mismatch}

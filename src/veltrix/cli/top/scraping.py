@@ -50,8 +50,7 @@ class Scrape:
     at_s: float
     samples: Samples = field(default_factory=dict)
     hot_events: list[dict[str, Any]] = field(default_factory=list)
-    """The events with the most traffic during the last `hot_window_s` seconds."""
-    hot_window_s: float = 0.0
+    """The events with the most recent traffic."""
     error: str = ""
     """Why the scrape failed, or an empty string if it succeeded."""
     name: str = ""
@@ -104,7 +103,6 @@ def fetch(url: str) -> Scrape:
         with opener.open(f"{url}/hot-events", timeout=TIMEOUT_S) as response:
             document = json.loads(response.read(RESPONSE_MAX_BYTES))
         scrape.hot_events = list(document["events"])[:HOT_EVENTS_MAX]
-        scrape.hot_window_s = float(document["window_s"])
     except (OSError, ValueError, KeyError, TypeError):
         scrape.hot_events = []  # the process does not serve /hot-events, or has no events
     scrape.problems = _fetch_problems(opener, url)

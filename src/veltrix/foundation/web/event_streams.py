@@ -16,7 +16,6 @@ from starlette.types import Receive, Send
 from veltrix.foundation.web.meters import Meters
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, receive_nowait
-from veltrix.ports.system import Clock
 
 HEARTBEAT: Final = b": beat\n\n"
 _EVENT_PREFIX: Final = b"event:"
@@ -113,8 +112,7 @@ class EventStreamResponse:
 class StreamHub:
     """All open streams: limits their number, sends heartbeats, and ends them when the process stops."""
 
-    def __init__(self, clock: Clock, max_streams: int, heartbeat_s: float, meters: Meters) -> None:
-        self._clock = clock
+    def __init__(self, max_streams: int, heartbeat_s: float, meters: Meters) -> None:
         self._max_streams = max_streams
         self._heartbeat_s = heartbeat_s
         self._meters = meters

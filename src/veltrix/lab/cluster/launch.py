@@ -6,7 +6,6 @@ A node runs one of Veltrix's services or an engine: Kafka, etcd or PostgreSQL.
 from __future__ import annotations
 
 import os
-import signal
 import ssl
 import subprocess
 import sys
@@ -40,8 +39,6 @@ class Launch:
     directory: Path
     setup_commands: Sequence[Sequence[str]] = ()  # run in order before the first start
     environment: Mapping[str, str] = field(default_factory=dict)
-    stop_signal: signal.Signals = signal.SIGTERM
-    stop_timeout_s: float = 20.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,9 +142,7 @@ class Launcher:
             [] if is_initialized else [account.wrap_command(postgres.init_command(self.tools, server))]
         )
         command = account.wrap_command(postgres.start_command(self.tools, server, {"hba_file": str(hba)}))
-        return Launch(
-            command, server.directory, setup_commands, self._environment(server.directory), signal.SIGINT
-        )
+        return Launch(command, server.directory, setup_commands, self._environment(server.directory))
 
     def _patroni(self, node: Node) -> Launch:
         directory = self._directory_of(node)

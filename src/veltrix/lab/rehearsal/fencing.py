@@ -24,7 +24,6 @@ class RehearsalTimeline:
     """The timeline of a rehearsal, in monotonic seconds."""
 
     injection_started_s: float = 0.0
-    injection_ended_s: float = 0.0
     healing_started_s: float = 0.0
     healing_ended_s: float = 0.0
     payments_checked_s: float = 0.0

@@ -168,7 +168,6 @@ async def _rehearse_under_load(
         pressure = CpuPressure()
         timeline.injection_started_s = time.monotonic()
         await asyncio.to_thread(fault.inject, context)
-        timeline.injection_ended_s = time.monotonic()
         report_status(
             f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.description}"
         )

@@ -9,7 +9,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-import msgspec
 from starlette.types import Scope
 
 from veltrix.foundation.commands.service_state import ServiceState
@@ -33,7 +32,6 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
-_encoder = msgspec.json.Encoder()
 
 _RETRY_AFTER_STOP_S: Final = 2
 _RETRY_AFTER_FULL_S: Final = 5

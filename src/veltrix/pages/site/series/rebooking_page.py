@@ -20,7 +20,6 @@ from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.series.rebooking.offers import Rebookings
 from veltrix.features.series.rebooking.replacement import due_again_minor
 from veltrix.formats.texts import texts
@@ -180,7 +179,6 @@ class RebookingPages:
         signer: Signer,
         system_commands: SystemCommands,
         pages: Pages,
-        registrations: RegistrationOperations,
         registration_pages: RegistrationRenderer,
         rebookings: Rebookings,
         sections: RebookingSections,
@@ -188,7 +186,6 @@ class RebookingPages:
         self._signer = signer
         self._system_commands = system_commands
         self._pages = pages
-        self._registrations = registrations
         self._registration_pages = registration_pages
         self._rebookings = rebookings
         self._sections = sections

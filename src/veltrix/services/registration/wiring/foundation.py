@@ -253,9 +253,7 @@ class Foundation:
         self.people = self._build_people(externals.people)
 
         self.queue_watchers = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
-        self.stream_hub = StreamHub(
-            ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, self.meters
-        )
+        self.stream_hub = StreamHub(settings.stream_clients_max, settings.stream_heartbeat_s, self.meters)
         self.demand = DemandEstimator()
         self.code_guess_limiter = _code_guesses(ports.clock, settings)
         self.access_codes = AccessCodeLookup(self.code_guess_limiter)

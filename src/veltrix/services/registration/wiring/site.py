@@ -310,7 +310,6 @@ def _series_pages(
             base.signer,
             base.system_commands,
             pages,
-            actions,
             renderer,
             series.rebooking,
             rebooking,
