@@ -16,6 +16,7 @@ from veltrix.pages.console.common.pages import (
     ANY_ROLE,
     ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -43,14 +44,14 @@ class SessionRow:
     system: str
 
 
-class AccountPages:
+class AccountPages(PageGroup):
     """Handlers of the member's own page."""
 
     def __init__(
         self, console: ConsolePages, passkeys: Passkeys, identities: Identities, provider: str
     ) -> None:
         """Create the handlers. `provider` is the identity provider's name, or empty."""
-        self.console = console
+        super().__init__(console)
         self._identities = identities
         self._provider = provider
         self._passkeys = passkeys

@@ -9,18 +9,15 @@ from veltrix.features.organizers.audit_log import AuditPage
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.member_events import menu_events, older_events_link
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.ports.access import Scope
 
 _FILTERS: Final = ("by", "event", "operation")
 _PAGE_SIZE: Final = 50
 
 
-class AuditPages:
+class AuditPages(PageGroup):
     """The handler of the audit log's page."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/changes", "changes", Scope.WRITE)
     async def list_changes(self, visitor: Visitor) -> HttpResponse:

@@ -9,7 +9,13 @@ from veltrix.features.tasks.announcer import Subscriber
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.access.sign_in_mails import SignInMails
 from veltrix.pages.console.common.api import key_of
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.sessions import Notifications, SignIns
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
@@ -39,10 +45,7 @@ class Subscribers:
         await self.mails.send(member, mail, dedup_key)
 
 
-class NotificationPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class NotificationPages(PageGroup):
     @console_page("GET", "/account/notifications", "notifications", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         return visitor.page("notifications.html", wanted=self.console.sign_ins.notifications(visitor.member))

@@ -29,15 +29,15 @@ from veltrix.pages.console.access.identities import Identities
 from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.pages.console.common.pages import (
     ANY_ROLE,
-    HTML,
     ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     open_page,
+    see_other,
 )
 from veltrix.pages.console.common.sessions import sponsors_of
-from veltrix.pages.site.common.pages import SECURITY_HEADERS
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import Identity, IdentityProvider, Request
 
@@ -64,7 +64,7 @@ class Attempt(msgspec.Struct):
     """
 
 
-class OpenIdPages:
+class OpenIdPages(PageGroup):
     """Handlers to sign in with an account at the provider."""
 
     def __init__(
@@ -75,7 +75,7 @@ class OpenIdPages:
         identities: Identities,
         provider: IdentityProvider,
     ) -> None:
-        self.console = console
+        super().__init__(console)
         self.provider = provider
         self._identities = identities
         self._random_bytes = random_bytes
@@ -144,8 +144,7 @@ class OpenIdPages:
             if session is None or session.member.id != attempt.member:
                 raise Problem("openid_refused")
             await self._identities.link(session.member, identity, session.sponsors)
-            location = b"/console/account?done=openid_linked"
-            return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
+            return see_other("/console/account?done=openid_linked")
         if attempt.link:
             sign_in_link = await sign_ins.find_valid_link(attempt.link)
             members = [] if sign_in_link is None else await sign_ins.members_for_link(sign_in_link)

@@ -30,6 +30,7 @@ from veltrix.pages.console.common.pages import (
     HTML,
     ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     faults_of,
@@ -45,7 +46,7 @@ _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
 """The values of `Sec-Fetch-Site` for requests that no other site has triggered."""
 
 
-class SignInPages:
+class SignInPages(PageGroup):
     """Handlers to sign in and out."""
 
     def __init__(
@@ -57,7 +58,7 @@ class SignInPages:
         passkeys: Passkeys,
         openid: OpenIdPages | None,
     ) -> None:
-        self.console = console
+        super().__init__(console)
         self._queries = queries
         self._access = access
         self._openid = openid

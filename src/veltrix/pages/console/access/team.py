@@ -34,7 +34,15 @@ from veltrix.pages.console.access.remaining_access import (
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import text_of
 from veltrix.pages.console.common.member_events import menu_events, older_events_link
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    PageGroup,
+    Visitor,
+    checked_keys,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.sessions import Profile
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
@@ -44,9 +52,9 @@ _EVENT_FIELD_PREFIX: Final = "event."
 """Each event or series that a member can be restricted to has a checkbox named `event.<id>`."""
 
 
-class TeamPages:
+class TeamPages(PageGroup):
     def __init__(self, console: ConsolePages, passkeys: Passkeys, identities: Identities) -> None:
-        self.console = console
+        super().__init__(console)
         self._passkeys = passkeys
         self._identities = identities
 
@@ -288,11 +296,7 @@ def _fields_of(member: MemberOut) -> Fields:
 
 def _events_in(fields: Fields) -> list[str]:
     """Return the selected event ids. An empty list grants access to all events."""
-    return [
-        name.removeprefix(_EVENT_FIELD_PREFIX)
-        for name, value in fields.items()
-        if name.startswith(_EVENT_FIELD_PREFIX) and value
-    ]
+    return checked_keys(fields, _EVENT_FIELD_PREFIX)
 
 
 def _faults(visitor: Visitor, problem: Problem | None) -> dict[str, str]:

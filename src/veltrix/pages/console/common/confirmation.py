@@ -17,10 +17,9 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.features.invitations.schemas import InvitationPage
 from veltrix.features.organizers.presentations import PresentationOut
 from veltrix.features.registrations.lists import RegistrationPage
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.events import event_json, is_hybrid
+from veltrix.pages.console.common.events import event_json, is_hybrid, summary_of
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.presentations import presentation_path
 from veltrix.pages.console.common.ticket_types import ticket_types
@@ -132,7 +131,7 @@ async def count_recipients(
     """Count the registrations that are notified about changes to the event."""
     if event.status == "draft":
         return 0
-    counts = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).registrations
+    counts = (await summary_of(visitor, event.id)).registrations
     return sum(counts.get(status, 0) for status in statuses)
 
 

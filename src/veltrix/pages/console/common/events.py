@@ -24,7 +24,7 @@ from veltrix.foundation.schemas.events import CategoryOut, EventOut, QuestionOut
 from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.problems import Problem
-from veltrix.pages.console.common.pages import Visitor
+from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.ticket_types import step_groups, ticket_types
 
 _LISTED_TITLES_MAX: Final = 4
@@ -58,6 +58,11 @@ async def _may_revive(visitor: Visitor, event_id: str) -> bool:
 def event_json(event: EventOut) -> dict[str, Any]:
     """The event as plain JSON, from which merge patches and copies are built."""
     return msgspec.json.decode(msgspec.json.encode(event), type=dict[str, Any])
+
+
+async def patch_event(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields: Fields) -> None:
+    """Save a form's merge patch. Raises `Problem`, also if the event has changed since it was read."""
+    await visitor.api.patch(f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version)
 
 
 def text_of(text: TextOut, visitor: Visitor) -> str:

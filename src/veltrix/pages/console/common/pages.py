@@ -229,7 +229,7 @@ class Visitor:
     def redirect(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
         location = path + (("&" if "?" in path else "?") + f"done={done}" if done else "")
-        return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], HTML)
+        return see_other(location)
 
     async def form(self, max_bytes: int = 0) -> Fields:
         """Parse the submitted form, adding the page's language as `lang` for parsing numbers.
@@ -255,6 +255,10 @@ class Visitor:
         """Return validation messages by the pointer's last segment, for inputs named like API fields."""
         return {pointer.rpartition("/")[2]: text for pointer, text in self.faults(problem).items()}
 
+    def fault_texts(self, problem: Problem | None) -> list[str]:
+        """Return the validation messages for a form that does not show them at individual fields."""
+        return list(self.faults(problem).values())
+
 
 async def parse_form(request: HttpRequest, max_bytes: int) -> Fields:
     """Parse the fields of a submitted form. Raises `Problem`.
@@ -268,6 +272,16 @@ async def parse_form(request: HttpRequest, max_bytes: int) -> Fields:
     except ValueError:
         raise invalid_body() from None
     return {name: text.replace("\r\n", "\n") for name, text in pairs}
+
+
+def checked_keys(fields: Fields, prefix: str) -> list[str]:
+    """Return the keys of the checked boxes among those whose name is `prefix` followed by a key."""
+    return [name.removeprefix(prefix) for name, value in fields.items() if name.startswith(prefix) and value]
+
+
+def see_other(location: str, *cookies: tuple[bytes, bytes]) -> HttpResponse:
+    """Redirect with 303, so that reloading the page does not submit a form again."""
+    return HttpResponse(303, b"", [*cookies, (b"location", location.encode()), *SECURITY_HEADERS], HTML)
 
 
 def faults_of(problem: Problem, language: str) -> dict[str, str]:
@@ -303,7 +317,7 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
 
     Unless `form_max_bytes` is None, the handler also receives the form's fields. 0 means the default limit.
     """
-    console: ConsolePages = method.__self__.console  # type: ignore[attr-defined] # every class of pages has it
+    console: ConsolePages = method.__self__.console  # type: ignore[attr-defined] # see `PageGroup`
 
     @wraps(method)
     async def handler(request: HttpRequest) -> Sendable:
@@ -396,6 +410,13 @@ def open_page(method: str, path: str, name: str, open_to: Audience) -> Operation
     return html_page(method, f"/console{path}", f"console_{name}", open_to)
 
 
+class PageGroup:
+    """The base of a class with page handlers. The route decorators find the shared services in `console`."""
+
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+
 class ConsolePages:
     """Renders pages, serves their assets, and holds the services that all page handlers share."""
 
@@ -468,8 +489,7 @@ class ConsolePages:
         cookie = self.cookie(SESSION_COOKIE, secret, SESSION_LIFETIME_S)
         return_to = unquote(cookies_of(request).get(_RETURN_TO_COOKIE, ""))
         location = return_to if _CONSOLE_PATH.fullmatch(return_to) else "/console"
-        headers = [cookie, self.cookie(_RETURN_TO_COOKIE, "", seconds=0), (b"location", location.encode())]
-        return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
+        return see_other(location, cookie, self.cookie(_RETURN_TO_COOKIE, "", seconds=0))
 
     async def redirect_to_sign_in(self, request: HttpRequest) -> HttpResponse:
         """Redirect an anonymous user to the sign-in page, and remember the requested page in a cookie.
@@ -490,7 +510,7 @@ class ConsolePages:
                 return response
         return_to = _path_and_query(request) if request.scope["method"] == "GET" else ""
         cookie = self.cookie(_RETURN_TO_COOKIE, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
-        return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
+        return see_other("/console/sign-in", cookie)
 
     async def supports_journal(self, event_id: str) -> bool:
         """Return whether the event's rules version supports the journal of money movements."""

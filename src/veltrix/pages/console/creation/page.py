@@ -32,7 +32,13 @@ from veltrix.pages.console.common.event_days import split_into_days
 from veltrix.pages.console.common.events import localize_text
 from veltrix.pages.console.common.forms import CURRENCIES, unique_key
 from veltrix.pages.console.common.member_events import member_query, read_events
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.presentations import presentation_path
 from veltrix.pages.console.common.seats import SavedHall, saved_halls
 from veltrix.pages.console.creation.event_kinds import (
@@ -90,11 +96,8 @@ _FIELD_BY_POINTER: Final = {
 """The form field that shows the errors of each JSON pointer in the request body."""
 
 
-class NewEventPages:
+class NewEventPages(PageGroup):
     """Handlers of the form for a new event."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/events/new", "newEvent", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:

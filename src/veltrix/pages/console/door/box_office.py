@@ -38,11 +38,17 @@ from veltrix.foundation.web.operations import Operation, TypedHandler, html_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import Handler, HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
-from veltrix.pages.console.common.pages import HTML, ConsolePages, Fields, faults_of, parse_form
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    PageGroup,
+    faults_of,
+    parse_form,
+    see_other,
+)
 from veltrix.pages.console.door.basket import Basket
 from veltrix.pages.console.door.devices import Devices, Helper, no_access_page
 from veltrix.pages.kit.seat_maps import SeatMap
-from veltrix.pages.site.common.pages import SECURITY_HEADERS
 from veltrix.ports.queries import Queries
 
 _DOORS_OPEN_MS: Final = 3 * 3_600_000
@@ -74,7 +80,7 @@ def _page(method: str, path: str, name: str) -> Operation:
     return msgspec.structs.replace(page, adapter=_explain_missing_access)
 
 
-class BoxOfficePages:
+class BoxOfficePages(PageGroup):
     """Handlers of the box office pages."""
 
     def __init__(
@@ -85,7 +91,7 @@ class BoxOfficePages:
         online_sales: OnlineSales,
         devices: Devices,
     ) -> None:
-        self.console = console
+        super().__init__(console)
         self._queries = queries
         self._links = links
         self._online_sales = online_sales
@@ -96,7 +102,7 @@ class BoxOfficePages:
         cashier = await self._devices.require_helper(request)
         rights = await self._devices.access.device_rights(cashier.device)
         if cashier.cached_event.event.status is EventStatus.CANCELLED or not rights.may_sell:
-            return _redirect(_url(request, "/refund" if rights.may_refund else "/summary"))
+            return see_other(_url(request, "/refund" if rights.may_refund else "/summary"))
         doors_are_open = cashier.cached_event.event.spec.has_begun(
             self.console.clock.now_ms() + _DOORS_OPEN_MS
         )
@@ -141,7 +147,7 @@ class BoxOfficePages:
             sale = await cashier.api.call(DoorSaleOut, "POST", _api_path(cashier, "door-sales"), body)
         except Problem as problem:
             return await redisplay(problem)
-        return _redirect(_url(request, f"/sales/{sale.registration}"))
+        return see_other(_url(request, f"/sales/{sale.registration}"))
 
     @_page("POST", "/date", "changeDate")
     async def change_date(self, request: HttpRequest) -> HttpResponse:
@@ -149,7 +155,7 @@ class BoxOfficePages:
         cashier, fields = await self._form(request)
         event_id = fields.get("date", "")
         cookie = await self._devices.join_occurrence(request, cashier, event_id)
-        response = _redirect(_url(request, event=event_id))
+        response = see_other(_url(request, event=event_id))
         response.headers.append(cookie)
         return response
 
@@ -180,7 +186,7 @@ class BoxOfficePages:
                 await cashier.api.post(_api_path(cashier, "door-payments"), payment)
         except Problem as problem:
             return await self._sale_page(request, cashier, fields, problem)
-        return _redirect(_url(request, f"/sales/{registration_id}"))
+        return see_other(_url(request, f"/sales/{registration_id}"))
 
     @_page("GET", "/refund", "refundPage")
     async def refund_page(self, request: HttpRequest) -> HttpResponse:
@@ -367,7 +373,3 @@ def _url(request: HttpRequest, path: str = "", event: str = "", **query: str) ->
     if list_key := _list_key(request):
         query["list"] = list_key
     return f"/door/{event or request.params['event']}/box-office{path}?{urlencode(query)}".removesuffix("?")
-
-
-def _redirect(url: str) -> HttpResponse:
-    return HttpResponse(303, b"", [(b"location", url.encode()), *SECURITY_HEADERS], HTML)

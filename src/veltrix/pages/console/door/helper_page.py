@@ -45,7 +45,7 @@ from veltrix.foundation.web.operations import Operation, html_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 from veltrix.foundation.web.url_repair import lenient_query
-from veltrix.pages.console.common.pages import HTML, ConsolePages, faults_of
+from veltrix.pages.console.common.pages import HTML, ConsolePages, PageGroup, faults_of
 from veltrix.pages.console.door.devices import Devices, Helper, no_access_page
 from veltrix.pages.console.door.legacy_sales import Sale, sale_settings
 from veltrix.pages.console.door.scans import Result, Scanner, Scans, ticket_json
@@ -86,7 +86,7 @@ def _json_endpoint(method: str, path: str, name: str) -> Operation:
     return Operation(method, path, f"door_{name}", name, open_to=Audience.DOOR, documented=False)
 
 
-class HelperPages:
+class HelperPages(PageGroup):
     """Handlers of the helpers' page."""
 
     def __init__(
@@ -99,11 +99,11 @@ class HelperPages:
         devices: Devices,
         scanner: Scanner,
     ) -> None:
+        super().__init__(console)
         self._queries = queries
         self._links = links
         self._event_cache = event_cache
         self._online_sales = online_sales
-        self.console = console
         self._devices = devices
         self._scanner = scanner
 

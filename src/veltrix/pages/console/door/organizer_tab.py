@@ -32,7 +32,14 @@ from veltrix.pages.console.common.confirmation import ask_confirmation, count_re
 from veltrix.pages.console.common.event_days import split_into_days
 from veltrix.pages.console.common.events import read_event, text_of, ticket_type_titles
 from veltrix.pages.console.common.forms import slugify, unique_key
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.ticket_types import is_over, ticket_types
 from veltrix.pages.console.door.devices import Devices
 from veltrix.pages.console.door.helper_page import HelperPages
@@ -46,12 +53,12 @@ _LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "tim
 """The form field that shows the errors of each API field of a check-in list."""
 
 
-class DoorPages:
+class DoorPages(PageGroup):
     def __init__(
         self, console: ConsolePages, event_cache: EventCache, devices: Devices, helpers: HelperPages
     ) -> None:
+        super().__init__(console)
         self._event_cache = event_cache
-        self.console = console
         self._devices = devices
         self._helpers = helpers
 

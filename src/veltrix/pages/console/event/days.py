@@ -21,11 +21,11 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.event_days import day_entry
-from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.events import is_paid, patch_event, read_event
 from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -49,10 +49,7 @@ class DayRow(NamedTuple):
     may_cancel: bool
 
 
-class DayPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class DayPages(PageGroup):
     @console_page("GET", "/events/{event}/days", "days", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
@@ -214,7 +211,7 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
 
 async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any]], fields: Fields) -> None:
     body = {"days": sorted(days, key=lambda day: str(day["starts_at"]))}
-    await visitor.api.patch(f"/v1/events/{event.id}", body, key=fields.get("key", ""), version=event.version)
+    await patch_event(visitor, event, body, fields)
 
 
 def _mail_sentence(visitor: Visitor, people: int) -> str:
@@ -264,12 +261,12 @@ async def _cancel_dialog(
         # Whether to point out that cancelling the day does not lower the ticket prices.
         keeps_price=event.status == "open"
         and not _has_passed(visitor, event, day.planned_end)
-        and any(ticket_type.price.amount_minor for ticket_type in event.categories),
+        and is_paid(event),
         # Whether a ticket type is valid only on certain days, including this one.
         has_day_tickets=any(day.key in (ticket_type.days or ()) for ticket_type in event.categories),
         impact=impact,
         forecast=await mail_forecast(visitor, event.time_zone, impact.people, bulk=False) if impact else "",
         fields=fields,
-        reasons=list(visitor.faults(problem).values()),
+        reasons=visitor.fault_texts(problem),
         mailed=_mail_sentence(visitor, impact.people if impact else 0),
     )

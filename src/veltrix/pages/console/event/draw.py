@@ -13,7 +13,13 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.pages.console.common.events import count_draw_tickets, read_event, ticket_type_titles
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.ticket_types import ticket_types
 from veltrix.pages.site.common.draw_paths import draw_page_path
 from veltrix.ports.access import Scope
@@ -94,10 +100,7 @@ def _sentences(visitor: Visitor, event: Event) -> list[str]:
     return sentences if has_beacon else [*sentences, words["without_beacon"]]
 
 
-class DrawPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class DrawPages(PageGroup):
     @console_page("GET", "/events/{event}/give-up-beacon", "askToGiveUpBeacon", Scope.WRITE)
     async def question(self, visitor: Visitor) -> HttpResponse:
         return await _ask_to_give_up(visitor)

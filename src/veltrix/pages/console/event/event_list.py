@@ -31,7 +31,7 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.event_days import schedule_of
 from veltrix.pages.console.common.events import is_paid, text_of
 from veltrix.pages.console.common.member_events import listed_event, member_query, read_events
-from veltrix.pages.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import ANY_ROLE, PageGroup, Visitor, console_page
 from veltrix.pages.console.common.sale_status import Occupancy, occupancy_of
 from veltrix.pages.console.event.tasks import task_line
 from veltrix.pages.kit.parts import Badge, Link
@@ -112,10 +112,7 @@ class _Group:
         return sorted(entries, key=lambda entry: entry.planned_start_ms(), reverse=latest_first)
 
 
-class EventListPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class EventListPages(PageGroup):
     @console_page("GET", "", "events", ANY_ROLE)
     async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""

@@ -24,8 +24,8 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import read_event, text_of, ticket_type_titles
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -47,10 +47,7 @@ class _Status(NamedTuple):
     suggested: str
 
 
-class ImportPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class ImportPages(PageGroup):
     @console_page("GET", "/events/{event}/lists/{upload}", "columns", Scope.WRITE)
     async def columns(self, visitor: Visitor) -> HttpResponse:
         """Show the columns with sample cells and suggested fields."""

@@ -9,7 +9,7 @@ from veltrix.features.organizers.bulk.job_operations import JobPage
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import read_event
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.pages.console.common.uploads import post_file, read_upload
 from veltrix.pages.console.event.job_view import JOB_KINDS, job_status, job_title
 from veltrix.pages.console.money.statement_import import import_statement
@@ -20,11 +20,8 @@ _EXPORT_PARAMS: Final = ("by", "format", "status", "payment", "category")
 _JOBS_SHOWN: Final = 10
 
 
-class FilePages:
+class FilePages(PageGroup):
     """Handlers of uploads and downloads."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/events/{event}/files", "files", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:

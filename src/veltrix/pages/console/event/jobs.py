@@ -24,8 +24,8 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import price_step_titles, read_event, takes_applications
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -41,10 +41,7 @@ _MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART, Action.RELEASE
 """Refunding in full or in part, and cancelling unpaid orders: offered only if the event takes payments."""
 
 
-class JobPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class JobPages(PageGroup):
     @console_page("GET", "/events/{event}/actions", "bulkAction", Scope.WRITE)
     async def choose(self, visitor: Visitor) -> HttpResponse:
         """Offer bulk actions for the people selected by the query string.

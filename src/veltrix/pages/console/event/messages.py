@@ -24,7 +24,6 @@ from veltrix.features.messaging.message_schemas import MessageOut, MessagePage, 
 from veltrix.features.messaging.messages import MessagePreview
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.selections import SELECTION_PARAM_NAMES
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.schemas import SeriesDatePage
 from veltrix.formats.formatting.markdown import markdown_to_html
 from veltrix.formats.formatting.number_parsing import parse_count
@@ -34,10 +33,16 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
-from veltrix.pages.console.common.events import languages_of, read_event, text_of
+from veltrix.pages.console.common.events import languages_of, read_event, summary_of, text_of
 from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.mail_html import mail_body
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.event.past_attendees import (
     PAST_ATTENDEES_AUDIENCE,
     asks_for_news,
@@ -77,10 +82,7 @@ class MessageSummary:
     """The occurrences that the message goes to, for the list of a whole series."""
 
 
-class MessagePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class MessagePages(PageGroup):
     @console_page("GET", "/events/{event}/messages", "messages", Scope.READ)
     async def list_messages(self, visitor: Visitor) -> HttpResponse:
         """All messages of the event, the newest first."""
@@ -259,7 +261,7 @@ async def _form(
     if action == "send":
         return await _confirmation_page(visitor, event, fields, count_texts, recipient_count or 0)
     fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
-    totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+    totals = await summary_of(visitor, event.id)
     filters = await filter_fields(visitor, event, totals.tags, fields)
     # Filters that have no visible input must still be submitted with the form.
     hidden_filters = body["to"].keys() - {"q", *(field.name for field in filters)}

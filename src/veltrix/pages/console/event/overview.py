@@ -39,6 +39,7 @@ from veltrix.pages.console.common.navigation import public_url
 from veltrix.pages.console.common.pages import (
     ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -82,10 +83,10 @@ class SalesRow(NamedTuple):
     """The ticket type's capacity, or 0 if no capacity is shown (see `seat_limit`)."""
 
 
-class OverviewPages:
+class OverviewPages(PageGroup):
     def __init__(self, console: ConsolePages, event_cache: EventCache) -> None:
+        super().__init__(console)
         self._event_cache = event_cache
-        self.console = console
         self._read_tasks: set[asyncio.Task[Any]] = set()
 
     @console_page("GET", "/events/{event}", "event", Scope.READ)
@@ -268,7 +269,7 @@ def _waiting(event: EventOut, totals: EventSummary) -> int:
 async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: EventOut | None) -> Chart | None:
     compared_curve = None
     if compared is not None and curve.hours:
-        totals = await visitor.api.read(EventSummary, f"/v1/events/{compared.id}/summary")
+        totals = await summary_of(visitor, compared.id)
         compared_curve = curve_of(compared, totals.hours)
     return chart_of(curve, compared_curve, event.time_zone, visitor.fmt)
 

@@ -12,18 +12,21 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import read_event
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    checked_keys,
+    console_form,
+)
 from veltrix.ports.access import Scope
 
 PAST_ATTENDEES_AUDIENCE: Final = "earlier"
 _EVENT_FIELD_PREFIX: Final = "earlier."
 
 
-class NewsPages:
+class NewsPages(PageGroup):
     """The handler of the button that adds the question."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_form("/events/{event}/messages/news", "askForNews", Scope.WRITE)
     async def add_question(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
@@ -45,11 +48,7 @@ def selected_past_events(fields: Fields) -> list[str]:
     """Return the ids of the earlier events whose attendees the message form selects as recipients."""
     if fields.get("audience") != PAST_ATTENDEES_AUDIENCE:
         return []
-    return [
-        name.removeprefix(_EVENT_FIELD_PREFIX)
-        for name, value in fields.items()
-        if name.startswith(_EVENT_FIELD_PREFIX) and value
-    ]
+    return checked_keys(fields, _EVENT_FIELD_PREFIX)
 
 
 def past_event_fields(events: list[str]) -> Fields:

@@ -11,7 +11,13 @@ from veltrix.foundation.schemas.plans import MeasurementOut, PlanOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import read_event, text_of
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.event.comparable_events import comparable_events
 from veltrix.pages.console.event.plan_view import PredictionPresenter
 from veltrix.ports.access import Scope
@@ -19,10 +25,7 @@ from veltrix.ports.access import Scope
 _WITHIN_MINUTES: Final = (1, 5, 15, 60)
 
 
-class PlanPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class PlanPages(PageGroup):
     @console_page("GET", "/events/{event}/plan", "plan", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the prediction. `arrival` is the rush's duration in seconds, or the id of an earlier event."""

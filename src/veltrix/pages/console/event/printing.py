@@ -20,8 +20,8 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import read_event, text_of, ticket_type_filters, ticket_type_titles
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -66,11 +66,8 @@ _COLOURS: Final = ("#c2410c", "#1d4ed8", "#15803d", "#7e22ce", "#b45309", "#0e74
 """Default badge colours for ticket types."""
 
 
-class PrintPages:
+class PrintPages(PageGroup):
     """Handlers of the editor, its preview and its files."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/events/{event}/print", "print", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:

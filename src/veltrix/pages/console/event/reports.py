@@ -8,12 +8,11 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
 from veltrix.features.registrations.reports import AnswerTotal, QuestionTotals, Report
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
-from veltrix.pages.console.common.events import read_event, ticket_type_choices
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.events import read_event, summary_of, ticket_type_choices
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.pages.console.event.draw import requested_by_type
 from veltrix.ports.access import Scope
 
@@ -42,10 +41,7 @@ class Answers(NamedTuple):
     is_shortened: bool = False
 
 
-class ReportPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class ReportPages(PageGroup):
     @console_page("GET", "/events/{event}/reports", "reports", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the report, optionally filtered by ticket type (`category`).
@@ -72,9 +68,7 @@ class ReportPages:
             if question.question == query.get("question"):
                 answers = _answers(visitor, event, question)
                 return visitor.page("all_answers.html", answers=answers, **values)
-        totals = (
-            await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary") if event.draw else None
-        )
+        totals = await summary_of(visitor, event.id) if event.draw else None
         return visitor.page(
             "reports.html",
             problem,

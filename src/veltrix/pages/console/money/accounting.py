@@ -12,17 +12,20 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import contact_names_by_id, read_event, uses_test_payments
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.ports.access import Scope
 
 _PAGE_SIZE: Final = 50
 _PAYOUTS: Final = "/v1/payouts"
 
 
-class AccountingPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class AccountingPages(PageGroup):
     @console_page("GET", "/events/{event}/payments/online", "onlinePayments", Scope.READ)
     async def list_online_payments(self, visitor: Visitor) -> HttpResponse:
         """Show an event's online payments and their totals."""

@@ -28,8 +28,8 @@ from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -48,10 +48,7 @@ _ACTIONS_TO_CONFIRM: Final = (
 )
 
 
-class BankRefundPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class BankRefundPages(PageGroup):
     @console_page("GET", "/events/{event}/payments/refunds", "bankRefunds", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         return await _page(visitor)

@@ -16,7 +16,13 @@ from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import contact_names_by_id
 from veltrix.pages.console.common.invoice_details import document_words, writes_receipts
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.money.finances import chosen_month, present_month
 from veltrix.pages.console.money.unmatched_payments import read_unmatched_payments
 from veltrix.ports.access import Scope
@@ -28,10 +34,7 @@ _MONTHS_OFFERED: Final = 24
 """The number of recent months offered for export."""
 
 
-class MonthlyBookPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class MonthlyBookPages(PageGroup):
     @console_page("GET", "/finances/books", "monthlyBooks", Scope.ADMIN)
     async def show(self, visitor: Visitor) -> HttpResponse:
         return await _page(visitor)

@@ -11,12 +11,18 @@ from functools import partial
 from typing import Final
 
 from veltrix.features.journal.finances import MONTH, JournalPaymentPage, JournalTotalList, OpenAmounts
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.tasks.kinds import TaskKind
 from veltrix.features.tasks.operations import OpenTasks
 from veltrix.foundation.web.problems import OtherEvent, Problem
 from veltrix.foundation.web.requests import HttpResponse, media_type
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_page, on_problem
+from veltrix.pages.console.common.events import summary_of
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_page,
+    on_problem,
+)
 from veltrix.pages.console.common.uploads import Upload, read_upload
 from veltrix.pages.console.money.questions import transfer_question
 from veltrix.pages.console.money.statement_import import import_statement
@@ -26,7 +32,7 @@ from veltrix.pages.console.money.unmatched_payments import (
     read_unmatched_payments,
     resolve_unmatched_payment,
 )
-from veltrix.pages.console.money.views import FINANCES_PAGE, event_name, fault_texts
+from veltrix.pages.console.money.views import FINANCES_PAGE, event_name
 from veltrix.ports.access import Scope
 
 _NEWEST_ROWS: Final = 6
@@ -36,10 +42,7 @@ _DAYS_BACK: Final = 3_650
 """How far into the past the link to the previous month is offered."""
 
 
-class FinancePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class FinancePages(PageGroup):
     @console_page("GET", "/finances", "finances", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return await _page(visitor, {})
@@ -81,7 +84,7 @@ async def _totals(visitor: Visitor, **query: str) -> JournalTotalList:
     for task in (await visitor.api.read(OpenTasks, "/v1/tasks")).tasks:
         if task.kind != TaskKind.MONEY_KEPT or not task.event:
             continue
-        sums = (await visitor.api.read(EventSummary, f"/v1/events/{task.event}/summary")).payments
+        sums = (await summary_of(visitor, task.event)).payments
         if sums and (total := by_currency.get(sums.currency)):
             total.refund_minor += sums.ticket_money_minor - sums.refund_minor
             total.events = [
@@ -105,7 +108,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     return visitor.page(
         "finances.html",
         problem,
-        fault_texts=fault_texts(visitor, problem),
+        fault_texts=visitor.fault_texts(problem),
         totals=totals.items,
         questions=[transfer_question(visitor, question) for question in transfers.items],
         unlisted=transfers.total - len(transfers.items),

@@ -29,7 +29,13 @@ from veltrix.pages.console.common.events import text_of
 from veltrix.pages.console.common.invoice_details import document_words, invoice_details
 from veltrix.pages.console.common.member_events import current_events
 from veltrix.pages.console.common.origins import origin_of, with_origin
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.money.books import start_accounting_export
 from veltrix.pages.console.money.views import country_options
 from veltrix.ports.access import Scope
@@ -63,10 +69,7 @@ class Setting(NamedTuple):
     sentence: str
 
 
-class InvoiceSettingPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class InvoiceSettingPages(PageGroup):
     @console_page("GET", "/invoices", "invoices", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         """Show the summary, the initial setup, or the dialog named by the `part` parameter."""

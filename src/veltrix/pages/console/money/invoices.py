@@ -19,8 +19,8 @@ from veltrix.pages.console.common.confirmation import ask_confirmation
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.invoice_details import document_words
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -32,10 +32,7 @@ from veltrix.ports.access import Scope
 _FILE_FORMATS: Final = ("pdf", "xml")
 
 
-class InvoicePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class InvoicePages(PageGroup):
     @console_page(
         "GET", "/events/{event}/people/{registration}/invoices/{invoice}/{form}", "invoiceFile", Scope.READ
     )

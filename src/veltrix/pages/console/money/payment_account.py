@@ -24,7 +24,13 @@ from veltrix.pages.console.common.confirmation import ask_confirmation, has_conf
 from veltrix.pages.console.common.events import is_paid, text_of
 from veltrix.pages.console.common.member_events import current_events
 from veltrix.pages.console.common.origins import origin_of, with_origin
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.provider_limits import refused_price_text
 from veltrix.pages.kit.parts import Link, Notice
 from veltrix.ports.access import Scope
@@ -35,10 +41,7 @@ _ACCOUNT: Final = "/v1/payment-account"
 _CHECK: Final = f"{_ACCOUNT}/check"
 
 
-class PaymentAccountPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class PaymentAccountPages(PageGroup):
     @console_page("GET", "/payment-account", "paymentAccount", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         """Show the account page, or the dialog selected by the `provider` and `part` parameters."""

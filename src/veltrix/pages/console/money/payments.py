@@ -26,8 +26,8 @@ from veltrix.pages.console.common.events import (
     uses_test_payments,
 )
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -45,7 +45,7 @@ from veltrix.pages.console.money.unmatched_payments import (
     read_unmatched_payments,
     resolve_unmatched_payment,
 )
-from veltrix.pages.console.money.views import fault_texts, payments_page
+from veltrix.pages.console.money.views import payments_page
 from veltrix.pages.kit.parts import Badge, Link
 from veltrix.ports.access import Scope
 
@@ -72,10 +72,7 @@ class ListedPayment(NamedTuple):
     """What the registration still owes or is owed, if anything."""
 
 
-class PaymentPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class PaymentPages(PageGroup):
     @console_page("GET", "/events/{event}/payments", "payments", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return await _page(visitor, {})
@@ -129,7 +126,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
         event=event,
         # Whether to warn that the online payments are only tests.
         practising=sums and sums.received.get("provider") and await uses_test_payments(visitor, event),
-        fault_texts=fault_texts(visitor, problem),
+        fault_texts=visitor.fault_texts(problem),
         figures=await _figures(visitor, event, sums) if sums else [],
         questions=[
             *await _online_questions(visitor, event),

@@ -15,25 +15,22 @@ from veltrix.features.payments.bank.statement_operations import BankUploadOut
 from veltrix.features.payments.bank.statement_report import BankReport
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.pages.console.common.uploads import Upload, post_file, read_upload
-from veltrix.pages.console.money.views import (
-    FINANCES_PAGE,
-    event_in_path,
-    event_name,
-    fault_texts,
-    payments_page,
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
 )
+from veltrix.pages.console.common.uploads import Upload, post_file, read_upload
+from veltrix.pages.console.money.views import FINANCES_PAGE, event_in_path, event_name, payments_page
 from veltrix.ports.access import Scope
 
 _COLUMN_FAULTS: Final = frozenset({"no_amounts", "two_readings", "unknown_direction"})
 """The error codes after which the member is asked to map the columns by hand."""
 
 
-class BankFilePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class BankFilePages(PageGroup):
     @console_page("GET", "/events/{event}/payments/files", "bankFile", Scope.WRITE)
     async def form(self, visitor: Visitor) -> HttpResponse:
         return await _dialog(visitor)
@@ -82,7 +79,7 @@ async def import_statement(visitor: Visitor, upload: Upload) -> HttpResponse:
             stored = await post_file(visitor, BankUploadOut, f"{_api_path(visitor)}/uploads", upload)
             return visitor.redirect(f"{payments_page(visitor)}/files/{stored.id}")
     except Problem as problem:
-        faults = fault_texts(visitor, problem) if upload.content else [visitor.text["files"]["missing"]]
+        faults = visitor.fault_texts(problem) if upload.content else [visitor.text["files"]["missing"]]
         return await _dialog(visitor, problem, fault_texts=faults)
     return await _dialog(visitor, report=report)
 

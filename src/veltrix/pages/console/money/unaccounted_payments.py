@@ -19,7 +19,13 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.member_events import older_events_link
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.money.questions import Question
 from veltrix.pages.console.money.views import event_options, paid_events, person_page
 from veltrix.pages.kit.parts import Link
@@ -30,10 +36,7 @@ _API: Final = "/v1/unaccounted-payments"
 _MATCHES_SHOWN: Final = 10
 
 
-class UnaccountedPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class UnaccountedPages(PageGroup):
     @console_page("GET", "/finances/unaccounted", "unaccountedPayments", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return await _page(visitor)

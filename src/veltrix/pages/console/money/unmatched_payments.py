@@ -21,13 +21,7 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.member_events import older_events_link
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.money.questions import transfer_question
-from veltrix.pages.console.money.views import (
-    event_in_path,
-    event_options,
-    fault_texts,
-    paid_events,
-    payments_page,
-)
+from veltrix.pages.console.money.views import event_in_path, event_options, paid_events, payments_page
 from veltrix.pages.kit.parts import Link
 
 _MATCHES_SHOWN: Final = 10
@@ -112,7 +106,7 @@ async def _assign_dialog(
         events=[] if event else event_options(visitor, events),
         older_events="" if event else await older_events_link(visitor),
         fields=params | {"event": search_event_id},
-        fault_texts=fault_texts(visitor, problem),
+        fault_texts=visitor.fault_texts(problem),
         candidates=await _candidates(visitor, search_event_id, question, params),
     )
 

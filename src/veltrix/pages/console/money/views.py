@@ -6,7 +6,7 @@ from typing import Final
 
 from veltrix.foundation.schemas.countries import country_names
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.web.problems import OtherEvent, Problem
+from veltrix.foundation.web.problems import OtherEvent
 from veltrix.pages.console.common.events import read_event, text_of
 from veltrix.pages.console.common.member_events import menu_events
 from veltrix.pages.console.common.pages import Visitor
@@ -34,11 +34,6 @@ def event_name(visitor: Visitor, event: OtherEvent) -> str:
 
 def person_page(event: str, registration: str) -> str:
     return f"/console/events/{event}/people/{registration}"
-
-
-def fault_texts(visitor: Visitor, problem: Problem | None) -> list[str]:
-    """Return the error messages for a form that does not show them at individual fields."""
-    return list(visitor.faults(problem).values())
 
 
 async def paid_events(visitor: Visitor, *named: str | None) -> list[EventOut]:

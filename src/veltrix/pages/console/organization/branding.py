@@ -23,7 +23,13 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.edit_conflicts import EditConflict, form_error_messages, merge_edits
 from veltrix.pages.console.common.events import read_event
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.uploads import attach_errors_to_field, read_upload, upload_image
 from veltrix.pages.console.organization.mail_account import mail_account_of
 from veltrix.pages.console.organization.seller import (
@@ -39,10 +45,7 @@ _DEFAULT_COLOUR: Final = "#3b3fb6"
 _SELLER_FIELDS: Final = ("address", *LEGAL_TEXTS)
 
 
-class BrandingPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class BrandingPages(PageGroup):
     @console_page("GET", "/branding", "branding", Scope.READ)
     async def settings(self, visitor: Visitor) -> HttpResponse:
         seller = await seller_of(visitor)

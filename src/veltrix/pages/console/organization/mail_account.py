@@ -16,7 +16,13 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.mail_forecast import describe_limits
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
 
@@ -28,11 +34,8 @@ async def mail_account_of(visitor: Visitor) -> MailAccountOut | None:
     return await visitor.api.find(MailAccountOut, _ACCOUNT, "no_mail_account")
 
 
-class MailAccountPages:
+class MailAccountPages(PageGroup):
     """Handlers of the mail account dialog. Results appear within it, so any page can open it."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/mail-account", "mailAccount", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:

@@ -19,8 +19,8 @@ from veltrix.pages.console.common.confirmation import ask_confirmation, has_conf
 from veltrix.pages.console.common.edit_conflicts import EditConflict, form_error_messages, merge_edits
 from veltrix.pages.console.common.pages import (
     HTML,
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -37,10 +37,7 @@ _MAIL_POLICY: Final = (
 )
 
 
-class MailTextPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class MailTextPages(PageGroup):
     @console_page("GET", "/templates", "templates", Scope.READ)
     async def list_templates(self, visitor: Visitor) -> HttpResponse:
         """List the custom templates, or redirect to the one selected in the query."""

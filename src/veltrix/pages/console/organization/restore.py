@@ -11,15 +11,18 @@ from veltrix.features.tasks.kinds import RESTORE_PAGE
 from veltrix.foundation.schemas.events import EventOut, EventPage
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import count_recipients
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.money.unaccounted_payments import count_unaccounted
 from veltrix.ports.access import Scope
 
 
-class RestorePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class RestorePages(PageGroup):
     @console_page("GET", "/restore", "restorePage", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """List the paused sales, and the paused draws with their numbers of entrants."""

@@ -9,7 +9,7 @@ from veltrix.domain import limits
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import ConsolePages, PageGroup, Visitor, console_page
 from veltrix.pages.console.organization.mail_templates import mail_response
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import EMAIL, Delivery, NoticeFilter
@@ -20,9 +20,9 @@ _SIGN_IN_LINK: Final = re.compile(r"/console/sign-in/|/a/[^/\s]+/tickets")
 """The links that sign in a member or a mailbox. Both may reach into other organizations."""
 
 
-class SavedMailPages:
+class SavedMailPages(PageGroup):
     def __init__(self, console: ConsolePages, notification: NotificationPorts) -> None:
-        self.console = console
+        super().__init__(console)
         self._notification = notification
 
     @console_page("GET", "/saved-mails", "savedMails", Scope.ADMIN)

@@ -17,7 +17,13 @@ from veltrix.foundation.records.legal_texts import LEGAL_TEXTS
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.origins import origin_of, with_origin
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.ports.access import Scope
 
 ORGANIZATION_SETTINGS_PAGE: Final = "/console/branding"
@@ -68,11 +74,8 @@ def branding_text(name: str, submitted: str) -> str:
     return with_https(submitted) if name in LEGAL_TEXTS else submitted.strip()
 
 
-class SellerPages:
+class SellerPages(PageGroup):
     """Handlers of `/legal`, which edits all seller details, and `/legal/{part}`, which edits one part."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/legal", "legal", Scope.WRITE)
     async def all_parts(self, visitor: Visitor) -> HttpResponse:

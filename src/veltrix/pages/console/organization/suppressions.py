@@ -9,8 +9,8 @@ from veltrix.features.messaging.suppressions import BouncePage, SuppressionPage
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -21,10 +21,7 @@ from veltrix.ports.access import Scope
 _ROWS: Final = 50
 
 
-class SuppressionPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class SuppressionPages(PageGroup):
     @console_page("GET", "/suppressions", "suppressions", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """List the suppressed and bounced addresses, or look up the address in the `find` parameter."""

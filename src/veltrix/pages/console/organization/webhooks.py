@@ -11,8 +11,8 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -25,10 +25,7 @@ _ENDPOINTS: Final = "/v1/endpoints"
 _DELIVERIES_SHOWN: Final = 20
 
 
-class WebhookPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class WebhookPages(PageGroup):
     @console_page("GET", "/webhooks", "webhooks", Scope.READ)
     async def list_endpoints(self, visitor: Visitor) -> HttpResponse:
         return visitor.page(

@@ -13,8 +13,8 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.member_events import current_events
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -35,10 +35,7 @@ class _Offer(msgspec.Struct):
     status: str
 
 
-class WebsitePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class WebsitePages(PageGroup):
     @console_page("GET", "/website", "website", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return visitor.page(
@@ -81,7 +78,7 @@ class WebsitePages:
 
 
 def _sites_dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-    faults = list(visitor.faults(problem).values())
+    faults = visitor.fault_texts(problem)
     return visitor.page(
         "website_sites.html", problem, fields=fields, faults={"sites": faults[0]} if faults else {}
     )

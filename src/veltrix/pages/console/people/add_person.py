@@ -21,6 +21,7 @@ from veltrix.pages.console.common.forms import price_of
 from veltrix.pages.console.common.pages import (
     ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -40,9 +41,9 @@ _PAID = "paid"
 _ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
 
 
-class AddPersonPages:
+class AddPersonPages(PageGroup):
     def __init__(self, console: ConsolePages, queries: Queries) -> None:
-        self.console = console
+        super().__init__(console)
         self._queries = queries
 
     @console_page("GET", "/events/{event}/add", "addPerson", Scope.WRITE)

@@ -6,14 +6,11 @@ from veltrix.domain import limits
 from veltrix.features.answer_files.downloads import AnswerFileSummary
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import read_event, text_of
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.ports.access import Scope
 
 
-class AnswerFilePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class AnswerFilePages(PageGroup):
     @console_page("GET", "/events/{event}/answer-files", "answerFiles", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)

@@ -5,14 +5,13 @@ from __future__ import annotations
 from urllib.parse import quote, urlencode
 
 from veltrix.features.organizers.bulk.job_operations import JobOut
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.schemas.registration_responses import Changed
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.events import read_event, takes_applications
+from veltrix.pages.console.common.events import read_event, summary_of, takes_applications
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -24,10 +23,7 @@ from veltrix.pages.console.people.people_list import shortcuts_of, ticked_orders
 from veltrix.ports.access import Scope
 
 
-class GuestListPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class GuestListPages(PageGroup):
     @console_page("GET", "/events/{event}/guests", "guestList", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         return await guest_list_page(visitor)
@@ -62,7 +58,7 @@ class GuestListPages:
 async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
     event = await read_event(visitor)
     query = visitor.query
-    totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+    totals = await summary_of(visitor, event.id)
     applications = None
     application_count = totals.registrations.get("applied", 0)
     if application_count or takes_applications(event):

@@ -29,8 +29,8 @@ from veltrix.pages.console.common.confirmation import ask_confirmation, has_conf
 from veltrix.pages.console.common.events import read_event, registrations_by_id
 from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -102,10 +102,7 @@ async def read_invitations(
     )
 
 
-class InvitationPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class InvitationPages(PageGroup):
     @console_page("GET", "/events/{event}/invite", "invitePeople", Scope.WRITE)
     async def form(self, visitor: Visitor) -> HttpResponse:
         return await _form(visitor, await read_event(visitor), {})

@@ -21,10 +21,17 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import (
     count_draw_tickets,
     read_event,
+    summary_of,
     takes_applications,
     ticket_type_filters,
 )
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.people.person_rows import PersonRows
 from veltrix.pages.console.people.selection import (
     default_selection,
@@ -45,18 +52,15 @@ _PAGE_BY_ACTION: Final = {"write": "messages/new", "badges": "print", "more": "a
 """The page that each action opens for the selected people. Other actions start a job."""
 
 
-class PeoplePages:
+class PeoplePages(PageGroup):
     """Handlers of the list of people."""
-
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
 
     @console_page("GET", "/events/{event}/people", "people", Scope.READ)
     async def list_people(self, visitor: Visitor) -> HttpResponse:
         """List the people who match the query string, or show the filter dialog for `open=filters`."""
         event = await read_event(visitor)
         query = visitor.query
-        totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+        totals = await summary_of(visitor, event.id)
         selection = _normalize_addon_filter(event, selection_of(visitor) or default_selection(event))
         if query.get("open") == "filters":
             filters = await filter_fields(visitor, event, totals.tags, selection)

@@ -26,7 +26,14 @@ from veltrix.foundation.web.problems import FieldFault, MoneyParam, Problem, inv
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.edit_conflicts import merge_edits
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.people.answers_view import (
     erasure_preview,
     pass_change,
@@ -90,11 +97,11 @@ _LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "l
 """The query parameters with which a link may prefill a dialog."""
 
 
-class PersonPages:
+class PersonPages(PageGroup):
     """Handlers of the page of one order."""
 
     def __init__(self, console: ConsolePages, queries: Queries) -> None:
-        self.console = console
+        super().__init__(console)
         self._queries = queries
 
     @console_page("GET", "/events/{event}/people/{registration}", "person", Scope.READ)

@@ -9,7 +9,7 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import RegistrationView
 from veltrix.foundation.web.requests import Sendable
 from veltrix.pages.console.common.events import read_event, ticket_type_titles
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.pages.console.common.seats import seat_labels
 from veltrix.pages.console.people.answers_view import QuestionAnswerPairs, answers_of
 from veltrix.pages.console.people.order import api_path
@@ -27,10 +27,7 @@ class EventData:
     answers: dict[str, dict[int, QuestionAnswerPairs]]
 
 
-class PersonalDataPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class PersonalDataPages(PageGroup):
     @console_page("GET", "/events/{event}/people/{registration}/data", "personalData", Scope.READ)
     async def data(self, visitor: Visitor) -> Sendable:
         """Export a person's data, across all events if the member has access to all of them."""

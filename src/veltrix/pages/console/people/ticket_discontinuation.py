@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from veltrix.features.organizers.bulk.job_operations import JobOut
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.events import languages_of, price_step_titles, read_event
+from veltrix.pages.console.common.events import languages_of, price_step_titles, read_event, summary_of
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -18,10 +17,7 @@ from veltrix.pages.console.common.pages import (
 from veltrix.ports.access import Scope
 
 
-class TicketDiscontinuationPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class TicketDiscontinuationPages(PageGroup):
     @console_page("GET", "/events/{event}/tickets/{category}/end", "endTickets", Scope.WRITE)
     async def choose(self, visitor: Visitor) -> HttpResponse:
         """Show how many people are affected, and offer to cancel or convert their tickets."""
@@ -53,7 +49,7 @@ class TicketDiscontinuationPages:
         ticket_types = {ticket_type.key: ticket_type for ticket_type in event.categories}
         if key not in ticket_types:
             raise Problem("not_found")
-        totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+        totals = await summary_of(visitor, event.id)
         (type_totals,) = (total for total in totals.tickets if total.category == key)
         is_extra = ticket_types[key].addon_to is not None
         titles = price_step_titles(visitor, event)

@@ -25,8 +25,8 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.course_prices import events_of_course, prices_for
 from veltrix.pages.console.common.forms import price_of
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -52,10 +52,7 @@ class Setting(NamedTuple):
     dialog: bool = True
 
 
-class SeriesOptionPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class SeriesOptionPages(PageGroup):
     @console_page("GET", "/series/{series}/options/{option}", "seriesOption", Scope.WRITE)
     async def edit(self, visitor: Visitor) -> HttpResponse:
         whole_series = await visitor.enter_series()

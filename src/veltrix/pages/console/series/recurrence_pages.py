@@ -27,7 +27,13 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.course_prices import events_of_course, prices_for
 from veltrix.pages.console.common.events import read_event
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.whole_series import WholeSeries
 from veltrix.pages.console.series.options import options_body
 from veltrix.pages.console.series.recurrence_form import (
@@ -114,10 +120,7 @@ class _FormSubject:
         return bool(self.booked_starts) and self.series is not None and self.series.only_together
 
 
-class RecurrencePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class RecurrencePages(PageGroup):
     @console_page("GET", "/events/{event}/repeat", "newSeries", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)

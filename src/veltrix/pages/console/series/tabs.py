@@ -21,7 +21,7 @@ from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import uses_test_payments
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.pages.console.common.whole_series import WholeSeries
 from veltrix.pages.console.people.selection import slot_options
 from veltrix.pages.console.series.options import settings_of
@@ -60,10 +60,7 @@ class PersonRow:
     currency: str = ""
 
 
-class SeriesTabs:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class SeriesTabs(PageGroup):
     @console_page("GET", "/series/{series}", "series", Scope.READ)
     async def dates(self, visitor: Visitor) -> HttpResponse:
         whole_series = await visitor.enter_series()

@@ -8,15 +8,12 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import event_json, read_event
-from veltrix.pages.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.pages.console.common.uploads import post_file, read_upload
 from veltrix.ports.access import Scope
 
 
-class BlankFormPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class BlankFormPages(PageGroup):
     @console_page("GET", "/events/{event}/settings/blank-form", "blankForm", Scope.WRITE)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         return _dialog(visitor, await read_event(visitor))

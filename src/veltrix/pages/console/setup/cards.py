@@ -16,8 +16,8 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.edit_conflicts import merge_edits
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -31,10 +31,7 @@ from veltrix.ports.access import Scope
 _Entry = dict[str, Any]
 
 
-class CardPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class CardPages(PageGroup):
     @console_page("GET", "/events/{event}/settings/cards", "cardSections", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         edited = await _read(visitor)

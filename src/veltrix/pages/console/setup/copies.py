@@ -28,7 +28,14 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.api import key_of
 from veltrix.pages.console.common.events import event_json, read_event
 from veltrix.pages.console.common.forms import slugify
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    ConsolePages,
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.text_edits import edited_text, review_translations
 from veltrix.pages.console.setup.new_event import create, parse_start_and_end, validate_basics
 from veltrix.ports.access import Scope
@@ -37,11 +44,11 @@ _YEAR: Final = timedelta(weeks=52)
 """A year in whole weeks, so that a copy falls on the same weekday."""
 
 
-class CopyPages:
+class CopyPages(PageGroup):
     def __init__(self, console: ConsolePages, copier: RecordCopier, presentations: PresentationStore) -> None:
+        super().__init__(console)
         self._presentations = presentations
         self._copier = copier
-        self.console = console
 
     @console_page("GET", "/events/{event}/copy", "newCopy", Scope.WRITE)
     async def form(self, visitor: Visitor) -> HttpResponse:

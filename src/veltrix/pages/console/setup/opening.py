@@ -17,8 +17,8 @@ from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import event_json, is_paid, read_event
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -33,10 +33,7 @@ from veltrix.ports.access import Scope
 _HTTP_UNPROCESSABLE: Final = 422
 
 
-class OpeningPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class OpeningPages(PageGroup):
     @console_page("GET", "/events/{event}/preview", "preview", Scope.READ)
     async def preview(self, visitor: Visitor) -> Sendable:
         """Show the draft's public page as buyers will see it."""

@@ -9,8 +9,8 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.edit_conflicts import merge_edits
 from veltrix.pages.console.common.events import is_hybrid, read_event
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -25,10 +25,7 @@ from veltrix.ports.presentation import TEXT_FIELDS
 _BY_TYPE: Final = "category_instructions"
 
 
-class PresentationTextPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class PresentationTextPages(PageGroup):
     @console_page("GET", "/events/{event}/settings/texts/{part}", "presentationText", Scope.WRITE)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         return (await _read_form(visitor)).render({})

@@ -17,8 +17,8 @@ from veltrix.pages.console.common.confirmation import has_confirmed, unanswered_
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -28,10 +28,7 @@ from veltrix.pages.console.common.whole_series import SeriesAsEventApi
 from veltrix.ports.access import Scope
 
 
-class PostponePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class PostponePages(PageGroup):
     @console_page("GET", "/events/{event}/postpone", "askToPostpone", Scope.WRITE)
     async def question(self, visitor: Visitor) -> HttpResponse:
         return await _ask_to_postpone(visitor, {"key": visitor.new_key()})

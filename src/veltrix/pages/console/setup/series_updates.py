@@ -23,9 +23,10 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import is_paid
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
+    checked_keys,
     console_form,
     console_page,
     on_problem,
@@ -43,10 +44,7 @@ class _RefundTotals(NamedTuple):
     donations: str
 
 
-class LaterDatePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class LaterDatePages(PageGroup):
     @console_page("GET", "/series/{series}/later", "laterDates", Scope.WRITE)
     async def preview(self, visitor: Visitor) -> HttpResponse:
         """Preview the action. Opening paid drafts redirects to the opening checklist."""
@@ -94,11 +92,7 @@ class LaterDatePages:
 
 async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpResponse:
     """Start the submitted action and redirect to the series. Raises `Problem`."""
-    included_dates = [
-        name.removeprefix(_INCLUDE_PREFIX)
-        for name, is_ticked in fields.items()
-        if name.startswith(_INCLUDE_PREFIX) and is_ticked
-    ]
+    included_dates = checked_keys(fields, _INCLUDE_PREFIX)
     refund = bool(fields.get("refund"))
     body = {
         "event": fields.get("event", ""),

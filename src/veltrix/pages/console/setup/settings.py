@@ -32,7 +32,13 @@ from veltrix.pages.console.common.edit_conflicts import (
 )
 from veltrix.pages.console.common.events import event_json, is_paid, read_event
 from veltrix.pages.console.common.mail_forecast import mail_forecast
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.text_edits import review_translations
 from veltrix.pages.console.setup import question_rows
 from veltrix.pages.console.setup.event_patches import Patch, fields_of, patch_of
@@ -55,10 +61,7 @@ _REDISPLAY_BUTTONS: Final = ("more", "preview")
 """The names of the buttons that redisplay a dialog without saving. "more" adds a row to the refund terms."""
 
 
-class SettingsPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class SettingsPages(PageGroup):
     @console_page("GET", "/events/{event}/settings", "settings", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)

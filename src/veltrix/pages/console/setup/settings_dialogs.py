@@ -20,12 +20,11 @@ from veltrix.domain.events.settings import Setting
 from veltrix.domain.events.times import UnknownTime
 from veltrix.domain.money.refunds import cap_refund_deadlines
 from veltrix.domain.orders.registration import PromisedRefund
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.formats.formatting.refund_terms import refund_terms
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.pages.console.common.event_sentences import EventSentences
-from veltrix.pages.console.common.events import answer_labels, text_of, ticket_type_choices
+from veltrix.pages.console.common.events import answer_labels, summary_of, text_of, ticket_type_choices
 from veltrix.pages.console.common.forms import parse_cancellation_deadline, refund_steps
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.setup import question_rows
@@ -148,7 +147,7 @@ async def draw_locks(visitor: Visitor, event: EventOut) -> DrawLocks:
     """Return what is locked: the terms once somebody has entered, and everything once entries have closed."""
     if event.draw is None or event.status == "draft":
         return DrawLocks()
-    totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+    totals = await summary_of(visitor, event.id)
     has_passed = datetime.fromisoformat(event.draw.closes_at).timestamp() * 1000 <= visitor.fmt.now_ms
     return DrawLocks(terms=has_passed or bool(totals.draw and totals.draw.has_entries), time=has_passed)
 

@@ -13,8 +13,8 @@ from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.navigation import public_url
 from veltrix.pages.console.common.pages import (
     ANY_ROLE,
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -29,10 +29,7 @@ from veltrix.ports.access import Scope
 _SVG: Final = b"image/svg+xml"
 
 
-class SharePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class SharePages(PageGroup):
     @console_page("GET", "/events/{event}/cover", "eventCover", ANY_ROLE)
     async def cover(self, visitor: Visitor) -> HttpResponse:
         """Serve the cover for event lists: the uploaded picture, or else a generated SVG."""

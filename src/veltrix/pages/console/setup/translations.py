@@ -14,8 +14,14 @@ from veltrix.foundation.web.form_merging import SEEN, VERSION, field_hashes, mer
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.edit_conflicts import EDIT_CONFLICT_PROBLEM, conflict_messages
-from veltrix.pages.console.common.events import event_json, languages_of, read_event
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.events import event_json, languages_of, patch_event, read_event
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.presentations import EditedPresentation
 from veltrix.pages.console.common.text_edits import TextInJson, outdated_translations, texts_in, typed_text
 from veltrix.pages.kit.parts import Link
@@ -25,10 +31,7 @@ _TRANSLATABLE_FIELDS: Final = ("title", "description", "venue", "categories", "f
 _FIELD_PREFIX: Final = "text."
 
 
-class TranslationPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class TranslationPages(PageGroup):
     @console_page("GET", "/events/{event}/settings/translations", "translations", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return await _page(visitor, await read_event(visitor), submitted={}, faults={})
@@ -54,9 +57,7 @@ class TranslationPages:
         try:
             await presentation.save()
             if patch := _patch(event, body):
-                await visitor.api.patch(
-                    f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version
-                )
+                await patch_event(visitor, event, patch, fields)
         except Problem as problem:
             faults = {
                 text.field: fault

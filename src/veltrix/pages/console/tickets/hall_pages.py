@@ -22,11 +22,11 @@ from veltrix.foundation.schemas.events import CategoryOut, EventOut
 from veltrix.foundation.spreadsheets.column_mapping import column_letters
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.events import patch_event, read_event
 from veltrix.pages.console.common.forms import slugify, unique_key
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -53,10 +53,7 @@ _INITIAL_ROW_FIELDS: Final = {"rows": "A-H", "seats": "16", "aisles": "8"}
 """The suggested form values for an event that has no seating plan yet."""
 
 
-class HallPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class HallPages(PageGroup):
     @console_page("GET", _PLAN_PATH, "seatingPlan", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return await _plan_page(visitor, await read_event(visitor), visitor.query)
@@ -161,9 +158,7 @@ def _selection(event: EventOut, fields: Fields) -> tuple[Hall, list[Seat]]:
 
 async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields: Fields) -> HttpResponse:
     if patch:
-        await visitor.api.patch(
-            f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version
-        )
+        await patch_event(visitor, event, patch, fields)
     query = f"?{urlencode({'section': fields['section']})}" if fields.get("section") else ""
     return visitor.redirect(_path(event) + query, "saved")
 

@@ -6,14 +6,17 @@ from veltrix.domain.codes import has_inactive_batches, locked_by_activation
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation
 from veltrix.pages.console.common.events import price_step_titles, read_event
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.ports.access import Scope
 
 
-class InactiveCodePages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class InactiveCodePages(PageGroup):
     @console_page("GET", "/events/{event}/activate-codes", "askToActivateCodes", Scope.WRITE)
     async def question(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)

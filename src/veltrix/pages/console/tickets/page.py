@@ -17,7 +17,6 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Since
 from veltrix.features.events.code_batches import SingleUseCodes
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.form_merging import field_hashes, merge_form
 from veltrix.foundation.web.problems import Problem
@@ -29,10 +28,16 @@ from veltrix.pages.console.common.edit_conflicts import (
     VERSION_CONFLICT_CODES,
     conflict_messages,
 )
-from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.events import read_event, summary_of
 from veltrix.pages.console.common.forms import CURRENCIES
 from veltrix.pages.console.common.invoice_details import receipts_hint
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.provider_limits import refused_price_of
 from veltrix.pages.console.common.text_edits import review_translations
 from veltrix.pages.console.tickets.form_fields import fields_of
@@ -63,10 +68,7 @@ _DIALOG_PREFIXES: Final = {
 """The field name prefixes of each dialog. "p" rows are shared capacities, and "d" rows quantity discounts."""
 
 
-class TicketPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class TicketPages(PageGroup):
     @console_page("GET", "/events/{event}/tickets", "tickets", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the page. `edit` opens a row or dialog, and `add` a new row, optionally for a price `area`."""
@@ -168,7 +170,7 @@ def _fields(visitor: Visitor, event: EventOut) -> Fields:
 
 
 async def _sales(visitor: Visitor, event: EventOut) -> Sales:
-    totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
+    totals = (await summary_of(visitor, event.id)).tickets
     return Sales(
         taken={total.category: total.taken for total in totals},
         taken_or_waitlisted={total.category: total.taken + total.waiting for total in totals},

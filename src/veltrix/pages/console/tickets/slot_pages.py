@@ -23,10 +23,10 @@ from veltrix.foundation.schemas.slots import SlotBooking, SlotBookingPage, SlotO
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients
-from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.events import patch_event, read_event
 from veltrix.pages.console.common.pages import (
-    ConsolePages,
     Fields,
+    PageGroup,
     Visitor,
     console_form,
     console_page,
@@ -60,10 +60,7 @@ _FORM_FIELD_BY_API_FIELD: Final = {
 """The form field that shows an API field's errors, where the names differ."""
 
 
-class SlotPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class SlotPages(PageGroup):
     @console_page("GET", "/events/{event}/slots", "slots", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
@@ -224,9 +221,7 @@ def _slots_to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_k
 
 async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields: Fields) -> None:
     if patch:
-        await visitor.api.patch(
-            f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version
-        )
+        await patch_event(visitor, event, patch, fields)
 
 
 async def _named_slots(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> set[str]:
@@ -352,6 +347,6 @@ async def _cancel_dialog(
             else bookings
         ),
         mailed=_mail_hint(visitor, bookings),
-        reasons=list(visitor.faults(problem).values()),
+        reasons=visitor.fault_texts(problem),
         refund=visitor.fmt.money(refund_minor, currency_of(event)) if refund_minor else "",
     )

@@ -11,21 +11,26 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import local_time
-from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.formats.formatting.number_parsing import ParseFailure
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation
-from veltrix.pages.console.common.events import read_event, text_of
+from veltrix.pages.console.common.events import read_event, summary_of, text_of
 from veltrix.pages.console.common.invoice_details import (
     invoice_details,
     lacks_exemption_reason,
     receipts_hint,
     save_exemption_reason,
 )
-from veltrix.pages.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.pages.console.common.pages import (
+    Fields,
+    PageGroup,
+    Visitor,
+    console_form,
+    console_page,
+)
 from veltrix.pages.console.common.ticket_types import ticket_types, types_with_other_vat, vat_rate
 from veltrix.pages.console.common.whole_series import SeriesAsEventApi
 from veltrix.pages.console.tickets.form_values import Row, percent_text
@@ -34,10 +39,7 @@ from veltrix.ports.access import Scope
 _TABS: Final = ("tickets", "settings")
 
 
-class VatPages:
-    def __init__(self, console: ConsolePages) -> None:
-        self.console = console
-
+class VatPages(PageGroup):
     @console_page("GET", "/events/{event}/vat", "vat", Scope.WRITE)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the VAT dialog. `from` names the tab to return to, by default the overview."""
@@ -104,7 +106,7 @@ async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) 
     )
     if not paid_keys:
         return []
-    totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
+    totals = (await summary_of(visitor, event.id)).tickets
     sold = sum(total.taken for total in totals if total.category in paid_keys)
     words = visitor.text["questions"]["choices"]
     is_series = event.series or isinstance(visitor.api, SeriesAsEventApi)
