@@ -13,7 +13,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
@@ -87,8 +86,8 @@ from veltrix.foundation.web.requests import (
     HttpRequest,
     HttpResponse,
     JsonResponse,
+    convert_body,
     json_response,
-    parse_msgspec_error,
     whole_floats_to_int,
 )
 from veltrix.foundation.web.signatures import Query
@@ -410,10 +409,7 @@ class EventOperations:
     ) -> ChangeEvent:
         """The command for a merge patch, or a `Problem`. `versions_form` raises a changed form's version."""
         event = view.event
-        try:
-            merged_body = msgspec.convert(merge_patch(editable_fields(event), patch), EventIn)
-        except msgspec.ValidationError as error:
-            raise invalid_body(parse_msgspec_error(str(error))) from None
+        merged_body = convert_body(merge_patch(editable_fields(event), patch), EventIn)
         spec, faults = parse_event_spec(merged_body, cached_event.hashes, event.spec)
         if versions_form and spec.form != event.spec.form:
             spec = replace(spec, form=replace(spec.form, version=spec.form.version + 1))

@@ -32,7 +32,7 @@ from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_curso
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import CURSOR, INVITATIONS, LIMIT, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query
-from veltrix.foundation.web.requests import StreamingResponse
+from veltrix.foundation.web.requests import StreamingResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.notification.notices import Deliveries
@@ -171,9 +171,8 @@ class InvitationListOperations:
                 )
                 yield "".join(csv_line(getattr(row, name) for name in _COLUMNS) for row in rows).encode()
 
-        name = f'attachment; filename="{event.spec.slug}-invitations.csv"'
         return StreamingResponse(
-            chunks, b"text/csv; charset=utf-8", [(b"content-disposition", name.encode())]
+            chunks, b"text/csv; charset=utf-8", [attachment(f"{event.spec.slug}-invitations.csv")]
         )
 
     @Operation(

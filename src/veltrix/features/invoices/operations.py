@@ -46,7 +46,7 @@ from veltrix.foundation.web.operations import (
     Operation,
 )
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse, attachment
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Queries
@@ -260,8 +260,7 @@ class InvoiceOperations:
         xml = electronic_of(invoice, texts)
         if xml is None:
             raise Problem("no_electronic_invoice")
-        disposition_header = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
-        return HttpResponse(200, xml, [disposition_header], _XML.encode())
+        return HttpResponse(200, xml, [attachment(f"{invoice.name}.xml")], _XML.encode())
 
     async def load_brandings(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> BrandingData:
         """Load the logos and colours of these invoices of an event."""

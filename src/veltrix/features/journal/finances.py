@@ -37,8 +37,8 @@ from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.cursors import (
     encode_cursor,
     encode_time_cursor,
+    match_cursor,
     page_size,
-    parse_cursor,
     parse_time_cursor,
 )
 from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, QueryParam
@@ -364,10 +364,7 @@ def _parse_month_filter(key: ApiKey, query: dict[str, str]) -> MonthFilter:
 
 
 def _parse_position(query: dict[str, str], organizer: str) -> CashPosition | None:
-    text = parse_cursor(query, "journal_payments", organizer, str)
-    if text is None:
-        return None
-    match = _POSITION.fullmatch(text)
+    match = match_cursor(query, "journal_payments", organizer, _POSITION)
     if match is None:
-        raise Problem("bad_cursor")
+        return None
     return CashPosition(match[1], RowPosition(*map(int, match.groups()[1:])))

@@ -18,7 +18,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.features.journal.journal import Journal
 from veltrix.features.journal.schemas import JournalPage, OrderOut, journal_row_out, order_out
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.foundation.web.cursors import encode_cursor, match_cursor, page_size
 from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest
@@ -150,10 +150,7 @@ def _parse_day(query: dict[str, str], name: str) -> str:
 
 
 def _parse_position(query: dict[str, str], owner: str) -> RowPosition | None:
-    text = parse_cursor(query, "journal", owner, str)
-    if text is None:
-        return None
-    match = _POSITION.fullmatch(text)
+    match = match_cursor(query, "journal", owner, _POSITION)
     if match is None:
-        raise Problem("bad_cursor")
+        return None
     return RowPosition(*map(int, match.groups()))

@@ -53,7 +53,7 @@ from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import check_email
-from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.foundation.web.cursors import encode_cursor, match_cursor, page_size
 from veltrix.foundation.web.headers import etag
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import CURSOR, LIMIT, MESSAGES, Idempotency, Operation
@@ -189,13 +189,8 @@ class MessageOperations:
     )
     async def list_messages(self, query: Query, event: Event) -> MessagePage:
         limit = page_size(query)
-        cursor = parse_cursor(query, "messages", event.id, str)
-        before = None
-        if cursor is not None:
-            position = _CURSOR_POSITION.fullmatch(cursor)
-            if position is None:
-                raise Problem("bad_cursor")
-            before = int(position[1]), position[2]
+        position = match_cursor(query, "messages", event.id, _CURSOR_POSITION)
+        before = None if position is None else (int(position[1]), position[2])
         records = await self._records.page(event.organizer, limit + 1, event=event.id, before=before)
         last = records[limit - 1].document if len(records) > limit else None
         next_cursor = (

@@ -24,7 +24,7 @@ from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query
-from veltrix.foundation.web.requests import HttpRequest, Sendable, StreamingResponse
+from veltrix.foundation.web.requests import HttpRequest, Sendable, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -63,13 +63,7 @@ class ReportFileOperations:
         workbook = await cancel_on_disconnect(
             request, xlsx_export.write_workbook(self._isolation, *_sheets(report, event, language))
         )
-        disposition = f'attachment; filename="{event.spec.slug}-report.xlsx"'
-        return StreamingResponse(
-            lambda: xlsx_export.chunks(workbook),
-            xlsx_export.XLSX.encode(),
-            [(b"content-disposition", disposition.encode())],
-            on_close=workbook.close,
-        )
+        return xlsx_export.download(workbook, [attachment(f"{event.spec.slug}-report.xlsx")])
 
     @Operation(
         "GET",

@@ -35,7 +35,7 @@ from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query
-from veltrix.foundation.web.requests import HttpRequest, StreamingResponse
+from veltrix.foundation.web.requests import HttpRequest, StreamingResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -118,8 +118,7 @@ class RegistrationExports:
         cached_event = await load_own_event(self._event_cache, request)
         row_filter = parse_filter(cached_event.event, query)
         suffix = {"excel": "csv", "readable": "xlsx"}.get(file_format, file_format)
-        name = f'attachment; filename="{cached_event.event.spec.slug}-{by}s.{suffix}"'
-        headers = [(b"content-disposition", name.encode())]
+        headers = [attachment(f"{cached_event.event.spec.slug}-{by}s.{suffix}")]
         if "metadata" not in query and file_format != "ndjson":
             metadata_keys = await self.metadata_keys(cached_event.event.id)
         if file_format in _WORKBOOK_FORMATS:
@@ -127,12 +126,7 @@ class RegistrationExports:
                 cached_event, self.pages(row_filter), by, file_format, metadata_keys, request.language
             )
             workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, sheet))
-            return StreamingResponse(
-                lambda: xlsx_export.chunks(workbook),
-                xlsx_export.XLSX.encode(),
-                headers,
-                on_close=workbook.close,
-            )
+            return xlsx_export.download(workbook, headers)
         if file_format == "ndjson":
             return StreamingResponse(
                 lambda: self._json_lines(cached_event, self.pages(row_filter), by), _NDJSON, headers

@@ -19,7 +19,7 @@ from veltrix.foundation.spreadsheets.xlsx_writer import Column
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import EVENTS, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query
-from veltrix.foundation.web.requests import HttpRequest, StreamingResponse
+from veltrix.foundation.web.requests import HttpRequest, StreamingResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.isolation import Isolation
@@ -86,13 +86,7 @@ class SeriesExportOperations:
         readable.sheet_spec.columns.insert(0, start_column)
         sheet = xlsx_export.Sheet(readable.sheet_spec, self._rows(views, readable))
         workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, sheet))
-        disposition = f'attachment; filename="{views[0].event.spec.slug}.xlsx"'
-        return StreamingResponse(
-            lambda: xlsx_export.chunks(workbook),
-            xlsx_export.XLSX.encode(),
-            [(b"content-disposition", disposition.encode())],
-            on_close=workbook.close,
-        )
+        return xlsx_export.download(workbook, [attachment(f"{views[0].event.spec.slug}.xlsx")])
 
     async def _rows(
         self, views: Sequence[EventView], readable: ReadableRows

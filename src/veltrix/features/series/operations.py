@@ -57,8 +57,8 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body, i
 from veltrix.foundation.web.requests import (
     Created,
     HttpRequest,
+    convert_body,
     created_response,
-    parse_msgspec_error,
     whole_floats_to_int,
 )
 from veltrix.foundation.web.signatures import Query
@@ -255,10 +255,7 @@ class SeriesOperations:
         dedup_key = self._submitter.random_bytes.token(8).hex()
 
         def apply_patch(series: Series) -> Series:
-            try:
-                merged = msgspec.convert(merge_patch(settings_of(series), patch), SeriesSettings)
-            except msgspec.ValidationError as error:
-                raise invalid_body(parse_msgspec_error(str(error))) from None
+            merged = convert_body(merge_patch(settings_of(series), patch), SeriesSettings)
             recurrence = self._validate(changed_recurrence(series, merged), series.zone)
             _validate_course(recurrence, series.zone, only_together=merged.only_together)
             updated = msgspec.structs.replace(

@@ -18,7 +18,7 @@ from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import StreamingResponse
+from veltrix.foundation.web.requests import StreamingResponse, attachment
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
@@ -182,7 +182,7 @@ class JobFileOperations:
         if file is None or not await self._files.exists(organizer, file):
             raise Problem("unknown_file")
         headers = [
-            (b"content-disposition", f'attachment; filename="{file.name}"'.encode()),
+            attachment(f"{file.name}"),
             (b"content-length", b"%d" % file.size),
         ]
         return StreamingResponse(

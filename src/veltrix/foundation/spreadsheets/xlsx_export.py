@@ -12,6 +12,7 @@ from veltrix.domain import limits
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.foundation.spreadsheets.xlsx_writer import SheetSpec, write_export
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.requests import Headers, StreamingResponse
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limits, TaskFailed
 
@@ -58,3 +59,8 @@ def _clean_cell(value: Any) -> Any:
 async def chunks(file: BinaryIO) -> AsyncGenerator[bytes, None]:
     while part := file.read(_CHUNK_BYTES):
         yield part
+
+
+def download(workbook: BinaryIO, headers: Headers) -> StreamingResponse:
+    """The response that streams a written workbook, and then closes it."""
+    return StreamingResponse(lambda: chunks(workbook), XLSX.encode(), headers, on_close=workbook.close)

@@ -57,6 +57,19 @@ def parse_cursor(query: dict[str, str], kind: str, owner: str, position_type: ty
     return cursor.after
 
 
+def match_cursor(
+    query: dict[str, str], kind: str, owner: str, pattern: re.Pattern[str]
+) -> re.Match[str] | None:
+    """Like `parse_cursor`, for a position of several parts, which are the groups of `pattern`."""
+    text = parse_cursor(query, kind, owner, str)
+    if text is None:
+        return None
+    match = pattern.fullmatch(text)
+    if match is None:
+        raise Problem("bad_cursor")
+    return match
+
+
 def encode_time_cursor(kind: str, owner: str, time_ms: int, record: str) -> str:
     """The cursor that continues after this record, in a list that is sorted newest first."""
     return encode_cursor(kind, owner, f"{time_ms}/{record}")
@@ -65,12 +78,9 @@ def encode_time_cursor(kind: str, owner: str, time_ms: int, record: str) -> str:
 def parse_time_cursor(query: dict[str, str], kind: str, owner: str) -> tuple[int, str] | None:
     """The time and id of the record after which the page begins; None for the first page. Raises `Problem`
     bad_cursor."""
-    text = parse_cursor(query, kind, owner, str)
-    if text is None:
-        return None
-    match = _POSITION.fullmatch(text)
+    match = match_cursor(query, kind, owner, _POSITION)
     if match is None:
-        raise Problem("bad_cursor")
+        return None
     return int(match.group(1)), match.group(2)
 
 

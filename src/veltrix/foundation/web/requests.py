@@ -512,6 +512,14 @@ def require_media_type(content_type: bytes | None, types: tuple[str, ...]) -> st
     return sent_type
 
 
+def convert_body(values: object, body_type: type[T]) -> T:
+    """Build a request body from plain values, such as a form's. Raises `Problem` invalid_body."""
+    try:
+        return msgspec.convert(values, body_type)
+    except msgspec.ValidationError as error:
+        raise invalid_body(parse_msgspec_error(str(error))) from None
+
+
 def body_too_large(max_bytes: int) -> Problem:
     """A problem for a body that is too large. The rest is not read, so the connection closes."""
     return Problem("body_too_large", params={"most_bytes": max_bytes}, headers=[(b"connection", b"close")])
@@ -594,6 +602,11 @@ def parse_msgspec_error(message: str) -> FieldFault:
 
 def json_response(value: T, status: int = 200, headers: Headers | None = None) -> JsonResponse[T]:
     return JsonResponse(status, _encoder.encode(value), headers if headers is not None else [], value=value)
+
+
+def attachment(file_name: str) -> tuple[bytes, bytes]:
+    """The header that makes a response a download. The name is not escaped, so it must not be free text."""
+    return b"content-disposition", f'attachment; filename="{file_name}"'.encode()
 
 
 def created_response(value: T, location: str) -> Created[T]:

@@ -20,10 +20,9 @@ from veltrix.foundation.jobs.runner import Job, JobRunner, JobStatus
 from veltrix.foundation.jobs.stalls import OVERDUE, Stalls, WorkKind
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.registration_responses import format_timestamp
-from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.foundation.web.cursors import encode_cursor, match_cursor, page_size
 from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, QueryParam
 from veltrix.foundation.web.problem_codes import problem_text
-from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import Created, HttpRequest, created_response
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
@@ -229,13 +228,8 @@ class JobOperations:
         limit = page_size(query)
         event = query.get("event", "")
         cursor_scope = f"{organizer}?{event}"
-        cursor = parse_cursor(query, "jobs", cursor_scope, str)
-        before = None
-        if cursor is not None:
-            position = _POSITION.fullmatch(cursor)
-            if position is None:
-                raise Problem("bad_cursor")
-            before = int(position[1]), position[2]
+        position = match_cursor(query, "jobs", cursor_scope, _POSITION)
+        before = None if position is None else (int(position[1]), position[2])
         records = await self._jobs.records.page(organizer, limit + 1, event=event, before=before)
         last = records[limit - 1].document if len(records) > limit else None
         next_cursor = (

@@ -31,7 +31,7 @@ from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query, translate_faults
-from veltrix.foundation.web.requests import Sendable, StreamingResponse, json_response
+from veltrix.foundation.web.requests import Sendable, StreamingResponse, attachment, json_response
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.isolation import Isolation
@@ -245,16 +245,13 @@ class JobReports:
         record = await self._jobs.find(key, job_id)
         result_filter = frozenset(filter(None, query.get("result", "").split(",")))
         if query.get("format") == "excel":
-            headers = [(b"content-disposition", b'attachment; filename="report.csv"')]
+            headers = [attachment("report.csv")]
             return StreamingResponse(lambda: self._csv_lines(record, result_filter), _CSV, headers)
         if query.get("format") == "xlsx":
-            headers = [(b"content-disposition", b'attachment; filename="report.xlsx"')]
+            headers = [attachment("report.xlsx")]
             sheet = xlsx_export.Sheet(SheetSpec(_COLUMNS, "UTC"), self._rows(record, result_filter))
             workbook = await xlsx_export.write_workbook(self._isolation, sheet)
-            content_type = xlsx_export.XLSX.encode()
-            return StreamingResponse(
-                lambda: xlsx_export.chunks(workbook), content_type, headers, on_close=workbook.close
-            )
+            return xlsx_export.download(workbook, headers)
         limit = page_size(query)
         cursor_scope = f"{record.id}?{query.get('result', '')}"
         start_index = parse_cursor(query, "report", cursor_scope, int) or 0

@@ -71,7 +71,7 @@ from veltrix.foundation.web.operations import (
     QueryParam,
 )
 from veltrix.foundation.web.problems import Problem, invalid_query
-from veltrix.foundation.web.requests import JsonResponse, json_response
+from veltrix.foundation.web.requests import JsonResponse, attachment, json_response
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
@@ -244,7 +244,7 @@ class PersonalDataExportOperations:
             await store.export(subject, export)
         return json_response(
             export,
-            headers=[(b"content-disposition", b'attachment; filename="person.json"')],
+            headers=[attachment("person.json")],
         )
 
     async def _hash_keys(self, organizer: str, event: str | None) -> AsyncIterator[list[tuple[str, str]]]:

@@ -68,7 +68,7 @@ from veltrix.foundation.web.operations import (
     QueryParam,
 )
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
@@ -410,8 +410,7 @@ class RefundFileOperations:
         debtor = _debtor_account(event, await self._refunds.addresses.postal_address(event.organizer))
         transfers = await self._sepa_transfers(record, event.spec.title.best(""))
         now = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
-        disposition = f'attachment; filename="{record.id}.xml"'
-        headers = [(b"content-disposition", disposition.encode()), (b"cache-control", b"no-store")]
+        headers = [attachment(f"{record.id}.xml"), (b"cache-control", b"no-store")]
         return HttpResponse(200, credit_transfers(record.id, debtor, transfers, now), headers, XML.encode())
 
     @Operation(

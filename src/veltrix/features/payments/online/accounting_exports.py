@@ -25,7 +25,7 @@ from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query
-from veltrix.foundation.web.requests import HttpRequest, StreamingResponse
+from veltrix.foundation.web.requests import HttpRequest, StreamingResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -143,7 +143,7 @@ class OnlineAccountingExports:
     ) -> StreamingResponse:
         """Stream the rows in the requested format."""
         suffix = "xlsx" if file_format == "xlsx" else "csv"
-        headers = [(b"content-disposition", f'attachment; filename="{name}.{suffix}"'.encode())]
+        headers = [attachment(f"{name}.{suffix}")]
         delimiter = _delimiter_of(query)
         if file_format != "xlsx":
             return StreamingResponse(
@@ -163,9 +163,7 @@ class OnlineAccountingExports:
         workbook = await cancel_on_disconnect(
             request, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(spec, rows))
         )
-        return StreamingResponse(
-            lambda: xlsx_export.chunks(workbook), xlsx_export.XLSX.encode(), headers, on_close=workbook.close
-        )
+        return xlsx_export.download(workbook, headers)
 
 
 async def _csv_chunks(

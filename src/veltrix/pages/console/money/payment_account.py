@@ -19,7 +19,7 @@ from veltrix.features.payments.online.check.operations import AccountCheckOut
 from veltrix.formats.formatting.codes import parse_secret
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem, invalid_body
-from veltrix.foundation.web.requests import HttpResponse
+from veltrix.foundation.web.requests import HttpResponse, attachment
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import is_paid, text_of
 from veltrix.pages.console.common.member_events import current_events
@@ -109,9 +109,7 @@ class PaymentAccountPages(PageGroup):
     async def report(self, visitor: Visitor) -> HttpResponse:
         """Download the last check's result as JSON."""
         report = msgspec.json.format(msgspec.json.encode(await visitor.api.read(AccountCheckOut, _CHECK)))
-        return HttpResponse(
-            200, report, [(b"content-disposition", b'attachment; filename="account-check.json"')]
-        )
+        return HttpResponse(200, report, [attachment("account-check.json")])
 
 
 def _providers(visitor: Visitor) -> dict[str, ProviderTraits]:

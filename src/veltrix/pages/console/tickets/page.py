@@ -20,7 +20,7 @@ from veltrix.features.events.code_batches import SingleUseCodes
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.form_merging import field_hashes, merge_form
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import HttpResponse
+from veltrix.foundation.web.requests import HttpResponse, attachment
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.pages.console.common.course_prices import course_prices
 from veltrix.pages.console.common.edit_conflicts import (
@@ -155,7 +155,7 @@ class TicketPages(PageGroup):
         for code in batch.codes:
             link = link_with_code(event, visitor.organizer_slug, code.code)
             writer.writerow([code.code, words["used"] if code.used else "", link])
-        disposition = (b"content-disposition", f'attachment; filename="{batch.key}.csv"'.encode())
+        disposition = attachment(f"{batch.key}.csv")
         return HttpResponse(200, table.getvalue().encode("utf-8-sig"), [*SECURITY_HEADERS, disposition], _CSV)
 
 

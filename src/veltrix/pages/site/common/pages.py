@@ -379,6 +379,16 @@ class Pages:
         ]
         return HttpResponse(200, html, headers, _HTML)
 
+    def page_with_problem(
+        self, request: HttpRequest, template: str, problem: Problem | None, /, **values: Any
+    ) -> HttpResponse:
+        """Render a page. If there is a problem, the page shows it and has its status."""
+        body = None if problem is None else problem.body(self.language(request), request.trace_id)
+        response = self.page(request, template, problem=body, **values)
+        if problem is not None:
+            response.status = problem.status
+        return response
+
     def _render(self, template: str, language: str, fmt: Formatter, values: dict[str, Any]) -> bytes:
         wording = {
             "t": texts(fmt.language, "pages"),

@@ -38,7 +38,7 @@ from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import WEBSITE, BodySchema, Operation, QueryParam, html_page
 from veltrix.foundation.web.problems import Problem, invalid_query
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.foundation.web.url_repair import url_language
 from veltrix.pages.site.common.cover_images import event_cover
@@ -142,9 +142,11 @@ class PosterOperations:
         if file_format == "pdf":
             return await self._poster(request, event, url, upcoming_days)
         image = poster_qr_file(url, file_format, _PIXELS_PER_MODULE)
-        disposition = f'attachment; filename="{event.spec.slug}-qr.{file_format}"'.encode()
         return HttpResponse(
-            200, image, [(b"content-disposition", disposition)], _MEDIA_TYPES[file_format].encode()
+            200,
+            image,
+            [attachment(f"{event.spec.slug}-qr.{file_format}")],
+            _MEDIA_TYPES[file_format].encode(),
         )
 
     @html_page("GET", "/e/{event}/preview.png", "eventPreview", Audience.EVERYBODY)

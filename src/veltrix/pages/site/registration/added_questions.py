@@ -13,8 +13,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-import msgspec
-
 from veltrix.domain.commands import AddTicket, ChooseAddOn, Command, Move
 from veltrix.domain.events.event import Form, Question, QuestionScope
 from veltrix.domain.orders.registration import Ticket
@@ -28,7 +26,7 @@ from veltrix.foundation.records.answer_files import AnswerFileStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import check_answers, check_limits, check_texts
 from veltrix.foundation.web.problems import Problem, invalid_body
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse, convert_body
 from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.forms import faults_by_field, parse_form_answers, ticket_questions
 from veltrix.pages.site.common.pages import Pages
@@ -187,10 +185,7 @@ def _validated_answers(
 ) -> SeatChange:
     """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
     answers = parse_form_answers(values, _ANSWER_FIELD_PREFIX, form.questions, QuestionScope.SEAT, language)
-    try:
-        body = msgspec.convert({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
-    except msgspec.ValidationError as error:
-        raise invalid_body(parse_msgspec_error(str(error))) from None
+    body = convert_body({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
     if faults := [
         *check_texts("/seats/0/answers", answers),
         *check_answers(form, {}, [answers]),

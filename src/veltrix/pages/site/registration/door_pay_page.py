@@ -104,20 +104,17 @@ class DoorPayPages:
         # The button continues an open combined payment (`one_mail`), so show that payment's amount.
         if can_pay_online and open_payment is not None and open_payment.value.one_mail:
             due_minor = open_payment.value.amount_minor or due_minor
-        response = self._pages.page(
+        return self._pages.page_with_problem(
             request,
             "door_pay.html",
+            problem,
             title=event.spec.title.best(language),
             here=_page_path(request),
             key=self._pages.new_idempotency_key(),
             due=self._pages.formatter(request).money(due_minor, registration.currency) if due_minor else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
             online=can_pay_online,
-            problem=None if problem is None else problem.body(language, request.trace_id),
         )
-        if problem is not None:
-            response.status = problem.status
-        return response
 
 
 def _page_path(request: HttpRequest) -> str:

@@ -28,8 +28,8 @@ from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.form_merging import SEEN, field_hashes, merge_form, with_unchecked_boxes
 from veltrix.foundation.web.operations import html_page
-from veltrix.foundation.web.problems import Problem, invalid_body
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
+from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse, convert_body
 from veltrix.pages.site.common.event_view import event_view, for_donors
 from veltrix.pages.site.common.forms import (
     answers_to_fields,
@@ -178,9 +178,10 @@ class EditRegistrationPages:
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
         page_view = event_view(event, language, self._clock.now_ms())
-        response = pages.page(
+        return pages.page_with_problem(
             request,
             "edit.html",
+            problem,
             event=for_donors(page_view, event.spec) if access.registration.is_donation else page_view,
             facts=event_facts(event.spec, pages.formatter(request)),
             link=access.link,
@@ -191,11 +192,7 @@ class EditRegistrationPages:
             seats=_editable_tickets(access),
             values=values,
             errors=errors,
-            problem=None if problem is None else problem.body(language, request.trace_id),
         )
-        if problem is not None:
-            response.status = problem.status
-        return response
 
 
 def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
@@ -285,7 +282,4 @@ def _build_change_body(
         body["answers"] = changed_answers("q.", registration_questions)
     if body.get("answers") or any(change["answers"] for change in body["seats"]):
         body["form_version"] = spec.form.version
-    try:
-        return msgspec.convert(body, ChangeBody)
-    except msgspec.ValidationError as error:
-        raise invalid_body(parse_msgspec_error(str(error))) from None
+    return convert_body(body, ChangeBody)

@@ -486,17 +486,14 @@ class EmailChangeOperations:
         event = cached_event.event
         await pages.load_branding(request, event.organizer, event.id)
         language = pages.language(request)
-        response = pages.page(
+        return pages.page_with_problem(
             request,
             "new_address.html",
+            problem,
             event=event_view(pages.translated(request, event), language, self._ports.clock.now_ms()),
             path=f"/a/{request.params['proof']}?lang={language}",
             email=token.email,
             for_all=await self._applies_to_booking(registration, token.seat),
             # Whether the order has guests who get their own mails.
             friends=not token.seat and any(ticket.box for ticket in registration.mailed_tickets()),
-            problem=None if problem is None else problem.body(language, request.trace_id),
         )
-        if problem is not None:
-            response.status = problem.status
-        return response

@@ -13,7 +13,6 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
-import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.commands import Actor
@@ -44,10 +43,14 @@ from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.headers import is_strong_key
 from veltrix.foundation.web.operations import LINK_ERRORS, html_page
 from veltrix.foundation.web.problems import Problem, invalid_body
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, parse_msgspec_error, require_media_type
+from veltrix.foundation.web.requests import (
+    HttpRequest,
+    HttpResponse,
+    convert_body,
+)
 from veltrix.pages.site.common.event_view import event_view
-from veltrix.pages.site.common.forms import faults_by_field, parse_form_answers, read_form, ticket_questions
-from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
+from veltrix.pages.site.common.forms import faults_by_field, parse_form_answers, ticket_questions
+from veltrix.pages.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.pages.site.registration.registration_page import RegistrationRenderer, parse_ticket_number
 from veltrix.pages.site.tickets.event_facts import event_facts
 from veltrix.ports.queries import Queries
@@ -125,8 +128,7 @@ class TicketTransferPages:
     @html_page("POST", "/o/{offer}", "acceptForm", Audience.OFFER_LINK, "offer_over", Refusal.EVENT_CANCELLED)
     async def accept(self, request: HttpRequest) -> HttpResponse:
         """Accept the ticket, and redirect to the new holder's page."""
-        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await request.body(self._settings.current.body_max_bytes))
+        values = await self._pages.fields(request)
         if RERENDER_FIELD in values:
             return await self._render_offer(request, values)
         if not is_strong_key(values.get("key", "")):
@@ -250,9 +252,10 @@ class TicketTransferPages:
         due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, offered_numbers)
         at_door = registration.payment is not UNSET and registration.payment.method is PaymentMethod.AT_DOOR
         errors = faults_by_field(problem, language)
-        response = pages.page(
+        return pages.page_with_problem(
             request,
             "offer.html",
+            problem,
             event=page_view,
             facts=event_facts(as_scheduled(event.spec, schedule), fmt),
             is_voucher=event.spec.sells_only_vouchers,
@@ -272,11 +275,7 @@ class TicketTransferPages:
             key=values.get("key") or pages.new_idempotency_key(),
             values=values,
             errors=errors,
-            problem=None if problem is None else problem.body(language, request.trace_id),
         )
-        if problem is not None:
-            response.status = problem.status
-        return response
 
 
 def _build_transfer_body(
@@ -296,13 +295,10 @@ def _build_transfer_body(
         values, "q.", form.questions, QuestionScope.REGISTRATION, language
     )
     contact = {"name": values.get("name", ""), "email": values.get("email", "")}
-    try:
-        body = msgspec.convert(
-            {"contact": contact, "seat": ticket.number, "answers": registration_answers | ticket_answers},
-            TransferBody,
-        )
-    except msgspec.ValidationError as error:
-        raise invalid_body(parse_msgspec_error(str(error))) from None
+    body = convert_body(
+        {"contact": contact, "seat": ticket.number, "answers": registration_answers | ticket_answers},
+        TransferBody,
+    )
     faults = [*check_contact("/contact", body.contact, private_domains)]
     faults += check_limits(
         form, access.cached_event.event.spec.planned_start, registration_answers, [ticket_answers]

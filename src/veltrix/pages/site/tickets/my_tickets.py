@@ -36,11 +36,10 @@ from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import PUBLIC, Operation, html_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.rate_limits import RateLimiter
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, require_media_type
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.observability.logging import get_logger
-from veltrix.pages.site.common.forms import read_form
-from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
+from veltrix.pages.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.pages.site.tickets.resend_tickets import TicketsBody
 from veltrix.pages.site.tickets.ticket_finder import TicketFinder, TicketMatch
 from veltrix.ports.errors import PortError
@@ -99,7 +98,6 @@ class MyTicketsOperations:
     ) -> None:
         self._vault = vault
         self._clock = clock
-        self._settings = settings
         self._link_builder = link_builder
         self._brandings = brandings
         self._pages = pages
@@ -123,8 +121,7 @@ class MyTicketsOperations:
 
     @html_page("POST", "/tickets", "myTicketsForm", Audience.EVERYBODY)
     async def send_from_page(self, request: HttpRequest) -> HttpResponse:
-        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await request.body(self._settings.current.body_max_bytes))
+        values = await self._pages.fields(request)
         if RERENDER_FIELD in values:
             return await self._render(request, values)
         try:

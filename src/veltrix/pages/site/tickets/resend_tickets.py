@@ -32,12 +32,11 @@ from veltrix.foundation.web.operations import (
 )
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.rate_limits import RateLimiter
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, require_media_type
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.signatures import NoBody
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.event_view import event_view
-from veltrix.pages.site.common.forms import read_form
-from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
+from veltrix.pages.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, AdminActions
 from veltrix.ports.notification.notices import NoticeFilter
@@ -88,7 +87,6 @@ class ResendTicketsOperations:
         self._queries = queries
         self._mail_limit = mail_limit
         self._clock = clock
-        self._settings = settings
         self._event_cache = event_cache
         self._registrations = registrations
         self._admin_actions = notification_ports.notification_settings
@@ -114,8 +112,7 @@ class ResendTicketsOperations:
 
     @html_page("POST", "/tickets/{event}", "ticketsForm", Audience.EVERYBODY, "unknown_event")
     async def send_from_page(self, request: HttpRequest) -> HttpResponse:
-        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await request.body(self._settings.current.body_max_bytes))
+        values = await self._pages.fields(request)
         cached_event = await self._load_event(request)
         if RERENDER_FIELD in values:
             return self._render(request, cached_event, values)

@@ -31,7 +31,7 @@ from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import Headers, HttpRequest, HttpResponse
+from veltrix.foundation.web.requests import Headers, HttpRequest, HttpResponse, attachment
 from veltrix.observability.logging import get_logger
 from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.pages import SECURITY_HEADERS, Pages
@@ -207,4 +207,4 @@ class TicketDownloads:
 
 
 def _attachment_headers(name: str) -> Headers:
-    return [(b"content-disposition", f'attachment; filename="{name}"'.encode()), _NO_SNIFFING]
+    return [attachment(f"{name}"), _NO_SNIFFING]
