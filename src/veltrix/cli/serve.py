@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from enum import StrEnum
 from pathlib import Path
 from shutil import which
@@ -168,8 +168,6 @@ def print_startup_banner(
     """Print URLs, directories and the next step after the start."""
     from rich.text import Text
 
-    from veltrix import __version__
-
     config = loaded.config
     mail = (
         f"sent through {config.smtp.host}:{config.smtp.port} ({config.smtp.security})"
@@ -185,11 +183,7 @@ def print_startup_banner(
         ("Configured", f"by {loaded.file}" if loaded.file else "by defaults (veltrix config show)"),
     ]
     data_option = "" if loaded.origins["data.directory"].source == "default" else f" --data {started.data}"
-    out.print(Text.assemble(("Veltrix", "bold"), f" {__version__} serves ({startup_s:.1f} s to start)"))
-    out.print()
-    for name, value in rows:
-        out.print(Text.assemble((f"  {name:<12}", "dim"), value), soft_wrap=True)
-    out.print()
+    _print_banner_head(out, f"serves ({startup_s:.1f} s to start)", rows)
     if started.sign_in_url:
         out.print(Text("  Next: open this link to sign in (it works once, for 15 minutes)"))
         out.print(Text(f"    {started.sign_in_url}", style="bold"), soft_wrap=True)
@@ -197,6 +191,24 @@ def print_startup_banner(
         out.print(Text(f"  Console: {started.url}/console"), soft_wrap=True)
     name = sys.argv[0] if Path(sys.argv[0]).name == "veltrix" and which("veltrix") is None else "veltrix"
     out.print(Text(f"  For programs: {name} key create --organizer acme{data_option}"), soft_wrap=True)
+    _print_banner_foot(out, remarks)
+
+
+def _print_banner_head(out: Console, status: str, rows: list[tuple[str, str]]) -> None:
+    from rich.text import Text
+
+    from veltrix import __version__
+
+    out.print(Text.assemble(("Veltrix", "bold"), f" {__version__} {status}"))
+    out.print()
+    for name, value in rows:
+        out.print(Text.assemble((f"  {name:<12}", "dim"), value), soft_wrap=True)
+    out.print()
+
+
+def _print_banner_foot(out: Console, remarks: Iterable[str]) -> None:
+    from rich.text import Text
+
     out.print(Text("  Stop: Ctrl-C"))
     for remark in remarks:
         out.print(Text.assemble(("  Note: ", "yellow"), remark), soft_wrap=True)
@@ -269,9 +281,6 @@ def _print_service_banner(
     out: Console, loaded: LoadedConfig, running: RunningProcess, startup_s: float
 ) -> None:
     """Print URLs and engines after the start of a process."""
-    from rich.text import Text
-
-    from veltrix import __version__
 
     rows = [("Pages", running.url)] if running.url else []
     rows += [
@@ -280,13 +289,5 @@ def _print_service_banner(
         ("Member", running.member),
         ("Configured", f"by {loaded.file}" if loaded.file else "by the environment (veltrix config show)"),
     ]
-    title = f" {__version__} runs {running.kind} ({startup_s:.1f} s to start)"
-    out.print(Text.assemble(("Veltrix", "bold"), title))
-    out.print()
-    for name, value in rows:
-        out.print(Text.assemble((f"  {name:<12}", "dim"), value), soft_wrap=True)
-    out.print()
-    out.print(Text("  Stop: Ctrl-C"))
-    for remark in loaded.remarks:
-        out.print(Text.assemble(("  Note: ", "yellow"), remark), soft_wrap=True)
-    sys.stdout.flush()
+    _print_banner_head(out, f"runs {running.kind} ({startup_s:.1f} s to start)", rows)
+    _print_banner_foot(out, loaded.remarks)

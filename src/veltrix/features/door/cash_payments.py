@@ -26,7 +26,7 @@ from veltrix.domain.orders.registration import MoneySource, Registration, Regist
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import statement_of
 from veltrix.features.door.access import DoorAccess
-from veltrix.features.door.commands import DoorCommands, registration_after
+from veltrix.features.door.commands import DoorCommands
 from veltrix.features.door.sales import offered_sources
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.series.bookings.booking_actions import BookingActions, SharedPayment
@@ -149,7 +149,7 @@ class DoorPaymentOperations:
             (_ROUTE, registration.id, str(signed_minor)), body.terminal or None
         )
         decided = await commands.submit("scan", command, retry_content)
-        updated = registration_after(decided) or registration
+        updated = decided.registration or registration
         return json_response(_payment_out(event, updated), headers=[REPLAYED] if decided.replayed else [])
 
     async def _may_reverse(self, key: ApiKey, event: Event, registration: Registration) -> bool:

@@ -33,7 +33,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Source,
 )
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import statement_of
 from veltrix.features.door.sale_schemas import DoorSeatIn
@@ -50,12 +50,6 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, JsonResponse, json_response
 
 _Result = TypeVar("_Result")
-
-
-def registration_after(decided: DecidedCommand) -> Registration | None:
-    """Return the registration after the command, or None if the command changed nothing."""
-    # `result_fact` is the command's own change, as opposed to waitlist promotions in the same decision.
-    return None if decided.result_fact is None else decided.result_fact.fact.registration
 
 
 @contextmanager
@@ -120,7 +114,7 @@ class DoorCommands:
         # The command was not decided in time. The device can safely retry it.
         if isinstance(decided, QueuedCommand):
             raise Problem("overloaded").retry_after(5)
-        if decided.decision.outcome is not Outcome.ACCEPTED:
+        if not decided.is_accepted:
             raise submitter.refusal_problem(self.request, decided)
         self.is_replayed = decided.replayed
         return decided
@@ -169,7 +163,7 @@ class DoorCommands:
 
         A buyer at the door cannot wait, so a waitlisted order is cancelled and reported as full.
         """
-        registration = registration_after(await self.submit("register", order))
+        registration = (await self.submit("register", order)).registration
         assert registration is not None, "a registration has its fact"
         if registration.status is RegistrationStatus.WAITLISTED:
             await self.submit("leave", Cancel(registration.id))
@@ -179,10 +173,10 @@ class DoorCommands:
             payment = RecordPayment(
                 registration.id, registration.person, due_minor, source=paid_by, device=await self.device()
             )
-            return registration_after(await self.submit("pay", payment)) or registration
+            return (await self.submit("pay", payment)).registration or registration
         if registration.status is RegistrationStatus.HELD:
             confirmed = await self.submit("confirm", ConfirmHold(registration.id))
-            return registration_after(confirmed) or registration
+            return confirmed.registration or registration
         return registration
 
     async def undo(self, registration: Registration, paid_minor: int) -> None:

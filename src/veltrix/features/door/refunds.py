@@ -29,7 +29,7 @@ from veltrix.domain.rules.refunds import refundable_at_door
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.statement import if_cancelled, statement_of
 from veltrix.features.door.access import DoorAccess
-from veltrix.features.door.commands import DoorCommands, registration_after
+from veltrix.features.door.commands import DoorCommands
 from veltrix.features.door.sale_schemas import DoorRefundIn, DoorRefundOut
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.holder_versions import verify_ticket
@@ -128,7 +128,7 @@ class DoorRefundOperations:
         if not body.dry_run:
             if needs_cancelling and not already_refunded:
                 cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
-                registration = registration_after(await commands.submit("cancel", cancel)) or registration
+                registration = (await commands.submit("cancel", cancel)).registration or registration
             amounts = already_refunded | _refundable(registration, ticket_numbers)
             if not (amounts or await self._cancelled_without_refund(commands, ticket_numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale

@@ -25,7 +25,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import statement_of
 from veltrix.features.door.access import DoorAccess
-from veltrix.features.door.commands import DoorCommands, ignoring, registration_after
+from veltrix.features.door.commands import DoorCommands, ignoring
 from veltrix.features.door.sale_schemas import DoorSaleIn, DoorSaleOut, DoorUndoIn
 from veltrix.features.door.ticket_list import DoorTicketReader
 from veltrix.features.door.walk_ins import SALE_PROBLEMS, buyer_faults, list_faults
@@ -114,7 +114,7 @@ class DoorSaleOperations:
         ]:
             with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
                 scanned = await commands.check_in(registration, index, body.check_in_list)
-                registration = registration_after(scanned) or registration
+                registration = scanned.registration or registration
         return commands.respond(await self._sale_out(request, cached_event, registration))
 
     @Operation(

@@ -18,7 +18,7 @@ from veltrix.domain.codes import is_invitation_used
 from veltrix.domain.commands import Actor, Cancel
 from veltrix.domain.credentials import Signer
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.features.invitations.schemas import InvitationAnswer, InvitationDelivery
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
@@ -228,5 +228,5 @@ class InvitationAnswers:
         )
         if not isinstance(outcome, DecidedCommand):
             raise Problem("overloaded").retry_after(1)
-        if outcome.decision.outcome is not Outcome.ACCEPTED:
+        if not outcome.is_accepted:
             raise submitter.refusal_problem(request, outcome)

@@ -51,7 +51,7 @@ class InvitationData(PersonalDataStore):
             )
 
     async def erase(self, subject: DataSubject) -> None:
-        emails = [] if subject.email is None else [subject.email, *subject.earlier_emails]
+        emails = subject.emails
         for event_data in subject.events:
             event = event_data.cached_event.event
             for email in emails:

@@ -10,7 +10,7 @@ from veltrix.domain import limits
 from veltrix.features.messaging.past_attendees import PastAttendees, asks_for_news
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.schemas.event_times import LocalStart
-from veltrix.foundation.schemas.payment_methods import TextOut
+from veltrix.foundation.schemas.payment_methods import TextOut, text_out
 from veltrix.foundation.web.operations import MESSAGES, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest
@@ -94,7 +94,7 @@ class PastAttendeeOperations:
         return [
             EarlierEvent(
                 event.id,
-                TextOut(event.spec.title.default, dict(event.spec.title.values)),
+                text_out(event.spec.title),
                 event.spec.planned_start,
                 undated=not event.spec.has_date() or UNSET,
             )

@@ -13,7 +13,6 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
@@ -36,7 +35,7 @@ from veltrix.foundation.commands.booked_occurrences import (
 )
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.schemas.event_times import LocalStart
-from veltrix.foundation.schemas.payment_methods import TextOut
+from veltrix.foundation.schemas.payment_methods import TextOut, text_out
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import (
     ORGANIZER,
@@ -303,7 +302,7 @@ class BookingPaymentOperations:
         return DateTogetherOut(
             registration=registration.id,
             event=registration.event,
-            title=_text(spec.title),
+            title=text_out(spec.title),
             starts_at=spec.planned_start,
             status=registration.status,
             total_minor=booked.statement.total_minor,
@@ -331,7 +330,3 @@ def _refund_out(cancelled: list[BookedOccurrence]) -> DatesRefundOut | UnsetType
         keepable_minor=statement.undecided_minor,
         online=is_online,
     )
-
-
-def _text(text: Text) -> TextOut:
-    return TextOut(text.default, dict(text.values))

@@ -23,6 +23,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.commands import Command, Envelope, Register
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.rules.bridge.commands import for_old_rules
 from veltrix.domain.rules.bridge.versions import oldest_rules_for, required_rules
@@ -67,6 +68,15 @@ class DecidedCommand:
     """The record of what the command changed, or None if it changed nothing."""
     replayed: bool
     """Whether the request is a retry that gets the decision of an earlier request."""
+
+    @property
+    def is_accepted(self) -> bool:
+        return self.decision.outcome is Outcome.ACCEPTED
+
+    @property
+    def registration(self) -> Registration | None:
+        """The command's own registration after the change, or None if the command changed none."""
+        return None if self.result_fact is None else self.result_fact.fact.registration
 
 
 @dataclass(slots=True)

@@ -331,7 +331,7 @@ class DueWork(Generic[_T]):
 
     async def _retry(self, record: Record[_T], unclaimed: Document, error: Exception) -> None:
         """Record a failure and schedule the retry. `unclaimed` is the document before it was leased."""
-        latest = await self._records.get(record.document.organizer, record.id) or record
+        latest = await self._records.reload(record)
         due_ms = await self._retries.record_failure(self._failure_kind_of(latest.value), unclaimed, error)
         is_unchanged = latest.document.version == record.document.version
         now_ms = self._clock.now_ms()

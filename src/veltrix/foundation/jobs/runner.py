@@ -301,7 +301,7 @@ class JobRunner:
         job.status, job.attempts, job.ended_ms = JobStatus.WAITING, 0, 0
         resumed = await self.records.change(record, job, due_ms=self._clock.now_ms(), expires_ms=0)
         self._wake.set()
-        return resumed or await self.records.get(record.document.organizer, record.id) or record
+        return resumed or await self.records.reload(record)
 
     @staticmethod
     def id_of(key: ApiKey, kind: JobKind[Any, Any], event: str, idempotency_key: str) -> str:
@@ -339,7 +339,7 @@ class JobRunner:
         until_s = now_s() + wait_s
         while record.value.status in (JobStatus.WAITING, JobStatus.RUNNING) and now_s() < until_s:
             await asyncio.sleep(_POLL_S)  # another process may work on it
-            record = await self.records.get(record.document.organizer, record.id) or record
+            record = await self.records.reload(record)
         return record
 
     async def run_now(self, record: Record[Job], wait_s: float) -> Record[Job]:

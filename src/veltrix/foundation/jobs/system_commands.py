@@ -14,7 +14,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, ReleaseHold
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, command_id, partition_of
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import required_rules
 from veltrix.domain.rules_versions import Fix
 from veltrix.foundation.commands.event_cache import CachedEvent
@@ -78,7 +78,7 @@ class SystemCommands:
         )
         if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable").retry_after(5)
-        return outcome.decision.outcome is Outcome.ACCEPTED
+        return outcome.is_accepted
 
     async def can_decide(self, cached_event: CachedEvent, command: Command) -> bool:
         """Return whether the partition's current rules version supports the command."""

@@ -149,6 +149,10 @@ class RecordStore(Generic[T]):
         document = await self._documents.document(organizer, self.kind, record_id)
         return None if document is None else self._decrypt(document)
 
+    async def reload(self, record: Record[T]) -> Record[T]:
+        """Return the stored version of a record, or the given version if the record was removed."""
+        return await self.get(record.document.organizer, record.id) or record
+
     async def page(
         self,
         organizer: str,

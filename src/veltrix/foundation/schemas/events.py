@@ -22,7 +22,6 @@ from veltrix.domain.events.event import (
     EventSpec,
     QuestionKind,
     QuestionScope,
-    Text,
     TicketType,
     WaitlistMode,
 )
@@ -54,6 +53,7 @@ from veltrix.foundation.schemas.payment_methods import (
     TextOut,
     discounts_out,
     payment_out,
+    text_out,
 )
 from veltrix.foundation.schemas.prices import CardBody, PriceIn, TaxPartIn, TaxPartOut
 from veltrix.foundation.schemas.registration_requests import Metadata
@@ -588,10 +588,6 @@ class Seats(msgspec.Struct):
     in_line: int | UnsetType = UNSET
 
 
-def _text_out(text: Text) -> TextOut:
-    return TextOut(text.default, dict(text.values))
-
-
 def event_out(
     event: Event,
     url: str,
@@ -613,9 +609,9 @@ def event_out(
         slug=spec.slug,
         status=event.status.value,
         version=event.version,
-        title=_text_out(spec.title),
-        description=None if spec.description is None else _text_out(spec.description),
-        venue=None if spec.venue is None else _text_out(spec.venue),
+        title=text_out(spec.title),
+        description=None if spec.description is None else text_out(spec.description),
+        venue=None if spec.venue is None else text_out(spec.venue),
         online=spec.join_url is not None,
         time_zone=spec.time_zone,
         starts_at=spec.starts_local,
@@ -662,7 +658,7 @@ def hidden_pools(spec: EventSpec) -> set[str]:
 
 def _change_out(change: Change) -> AnnouncedChange:
     at = format_timestamp(change.at_ms)
-    venue = _text_out(change.venue) if change.venue else None
+    venue = text_out(change.venue) if change.venue else None
     return AnnouncedChange(
         change.aspect, at, change.note, change.day, change.starts_local, change.ends_local, venue
     )
@@ -685,12 +681,12 @@ def _with_private_fields(
 def _ticket_type_out(ticket_type: TicketType) -> CategoryOut:
     return CategoryOut(
         ticket_type.key,
-        _text_out(ticket_type.title),
+        text_out(ticket_type.title),
         list(ticket_type.pools),
         Price(ticket_type.price_minor, ticket_type.currency),
         format_opens_at(ticket_type.window),
         format_closes_at(ticket_type.window),
-        None if ticket_type.summary is None else _text_out(ticket_type.summary),
+        None if ticket_type.summary is None else text_out(ticket_type.summary),
         None if ticket_type.addon_to is None else list(ticket_type.addon_to),
         ticket_type.group,
         ticket_type.hidden,
@@ -699,7 +695,7 @@ def _ticket_type_out(ticket_type: TicketType) -> CategoryOut:
         ticket_type.minimum_minor,
         ticket_type.needs_code,
         [
-            TaxPartOut(_text_out(part.title), part.price_minor, part.rate_bp / 100)
+            TaxPartOut(text_out(part.title), part.price_minor, part.rate_bp / 100)
             for part in ticket_type.tax_parts
         ],
         ticket_type.worth_minor,
@@ -723,7 +719,7 @@ def _check_in_lists_out(spec: EventSpec) -> list[CheckInListOut]:
     return [
         CheckInListOut(
             check_in_list.key,
-            _text_out(check_in_list.title),
+            text_out(check_in_list.title),
             list(check_in_list.categories),
             check_in_list.times,
             format_opens_at(check_in_list.window),
@@ -737,8 +733,8 @@ def _programme_out(spec: EventSpec) -> list[ProgrammeItemOut]:
     return [
         ProgrammeItemOut(
             item.time,
-            _text_out(item.title),
-            None if item.details is None else _text_out(item.details),
+            text_out(item.title),
+            None if item.details is None else text_out(item.details),
             item.day,
             UNSET if item.slots is None else msgspec.convert(msgspec.to_builtins(item.slots), SlotRowOut),
             UNSET if item.next_date is None else item.next_date,
@@ -751,14 +747,14 @@ def _form_out(spec: EventSpec) -> FormOut:
     questions = [
         QuestionOut(
             question.key,
-            _text_out(question.label),
+            text_out(question.label),
             question.kind,
             question.scope,
             question.required,
-            {key: _text_out(text) for key, text in question.choices.items()},
+            {key: text_out(text) for key, text in question.choices.items()},
             list(question.asked_with),
-            {key: _text_out(text) for key, text in (question.former or {}).items()},
-            None if question.help is None else _text_out(question.help),
+            {key: text_out(text) for key, text in (question.former or {}).items()},
+            None if question.help is None else text_out(question.help),
             msgspec.convert(question.only_if, AnswerCondition | None, from_attributes=True),
             question.minimum,
             question.maximum,

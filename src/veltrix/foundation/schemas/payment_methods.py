@@ -67,6 +67,10 @@ class TextOut(msgspec.Struct):
     values: dict[str, str]
 
 
+def text_out(text: Text) -> TextOut:
+    return TextOut(text.default, dict(text.values))
+
+
 TextOrString = TextIn | Annotated[str, Meta(max_length=limits.DESCRIPTION_MAX_CHARS)]
 
 
@@ -186,11 +190,7 @@ def payment_out(terms: PaymentTerms | None) -> PaymentOut | None:
         online = OnlinePaymentOut(terms.online.minutes, terms.online.waitlist_minutes)
     if bank_transfer is None:
         return PaymentOut(terms.at_door, None, online, terms.cash_at_door)
-    instructions = (
-        None
-        if bank_transfer.instructions is None
-        else TextOut(bank_transfer.instructions.default, dict(bank_transfer.instructions.values))
-    )
+    instructions = None if bank_transfer.instructions is None else text_out(bank_transfer.instructions)
     return PaymentOut(
         terms.at_door,
         BankTransferOut(

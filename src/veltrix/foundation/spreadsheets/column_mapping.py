@@ -16,6 +16,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.foundation.spreadsheets import exported_columns
 from veltrix.foundation.spreadsheets.attendance import is_status_value
+from veltrix.foundation.spreadsheets.cells import cell_at, filled_cells
 from veltrix.foundation.spreadsheets.column_topics import (
     HEADCOUNT_TOPICS,
     Topic,
@@ -361,10 +362,6 @@ def present_fields(fields: Iterable[str | None]) -> set[str | None]:
     return {"name" if name in NAME_FIELDS else "email" if name in EMAIL_FIELDS else name for name in fields}
 
 
-def filled_cells(rows: Iterable[list[str]], index: int) -> list[str]:
-    return [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
-
-
 def add_export_columns(columns: ColumnMapping, header_row: list[str]) -> None:
     """If the file is a Veltrix export, also map the columns with a row's registration id, status and
     contact."""
@@ -379,7 +376,7 @@ def explicit_mapping(header_row: list[str], fields: Mapping[str, str]) -> Column
     mapping = ColumnMapping(width=len(header_row))
     for column, name in fields.items():
         index = column_index(column)
-        heading_text = header_row[index].strip() if index < len(header_row) else ""
+        heading_text = cell_at(header_row, index)
         mapping.fields[name], mapping.headings[name] = index, heading_text or column
         mapping.width = max(mapping.width, index + 1)
     used = set(mapping.fields.values())

@@ -16,6 +16,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.formats.formatting.date_parsing import DayMonth, is_ambiguous
 from veltrix.foundation.spreadsheets.attendance import AttendanceReader
+from veltrix.foundation.spreadsheets.cells import cell_at
 from veltrix.foundation.spreadsheets.column_mapping import (
     API_COLUMNS,
     REQUIRED_COLUMNS,
@@ -135,7 +136,7 @@ def _suggest_statuses(
     layout: Layout, options: ReadOptions, rows: list[list[str]], index: int
 ) -> dict[str, ChosenStatus | None]:
     """Suggest a status for each value in the column, or return {} if it has too many distinct values."""
-    values = dict.fromkeys(row[index].strip() if index < len(row) else "" for row in rows)
+    values = dict.fromkeys(cell_at(row, index) for row in rows)
     if len(values) > limits.IMPORT_STATUSES_MAX:
         return {}
     reader = AttendanceReader(layout, options, {}, values)
@@ -245,7 +246,7 @@ def _unnamed_columns(rows: list[list[str]], heading: list[str]) -> list[str]:
     """The letters of columns that have content but no heading."""
     width = max(map(len, rows), default=0)
     blank = [index for index in range(width) if index >= len(heading) or not heading[index].strip()]
-    used = {index for index in blank for row in rows if index < len(row) and row[index].strip()}
+    used = {index for index in blank for row in rows if cell_at(row, index)}
     return [column_letters(index) for index in sorted(used)][: limits.SPREADSHEET_COLUMNS_MAX]
 
 
@@ -259,7 +260,7 @@ def _convert_rows(
 
     def cell(row: list[str], name: str) -> str:
         index = columns.fields.get(name, len(row))
-        return row[index].strip() if index < len(row) else ""
+        return cell_at(row, index)
 
     by_ticket = "registration" in columns.fields
     valid_rows = dict[int, list[str]]()

@@ -29,12 +29,8 @@ from veltrix.foundation.spreadsheets.attendance import (
     amount_in,
     is_status_value,
 )
-from veltrix.foundation.spreadsheets.column_mapping import (
-    ColumnMapping,
-    column_letters,
-    filled_cells,
-    normalize_heading,
-)
+from veltrix.foundation.spreadsheets.cells import cell_at, filled_cells
+from veltrix.foundation.spreadsheets.column_mapping import ColumnMapping, column_letters, normalize_heading
 from veltrix.foundation.spreadsheets.column_topics import (
     Topic,
     field_by_stem,
@@ -306,10 +302,10 @@ class RowConverter:
     def _read_attendance(self, row: list[str], cells: dict[str, str], price: Decimal) -> Attendance:
         """Read a row's attendance and payment, and warn about relevant cells in unmapped columns."""
         unmapped = [
-            (column, cell) for column in self._unmapped_columns if (cell := _cell(row, column.position))
+            (column, cell) for column in self._unmapped_columns if (cell := cell_at(row, column.position))
         ]
         cancellation_cells = {
-            name: _cell(row, index) for name, index in self._extra_cancellation_columns.items()
+            name: cell_at(row, index) for name, index in self._extra_cancellation_columns.items()
         }
         payment_cells = {column.pointer: cell for column, cell in unmapped if column.may_concern_payment}
         cells = cells | ({"status": ""} if self._is_own_export else cancellation_cells)
@@ -466,10 +462,6 @@ def last_names_first(names: Iterable[str]) -> bool:
     """Whether a column clearly has names such as `Müller, Hans`."""
     filled = [name for name in names if name]
     return bool(filled) and sum(map(_is_last_first, filled)) >= len(filled) * _LAST_FIRST_MIN_SHARE
-
-
-def _cell(row: list[str], index: int) -> str:
-    return row[index].strip() if index < len(row) else ""
 
 
 def _is_last_first(name: str) -> bool:

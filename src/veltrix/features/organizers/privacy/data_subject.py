@@ -117,6 +117,11 @@ class DataSubject:
     hashes: Mapping[str, str] = field(default_factory=dict)
     """The person's hash in each event that an export by address covers, also where they have no data."""
 
+    @property
+    def emails(self) -> list[str]:
+        """The current address and the earlier ones; empty without a current address."""
+        return [] if self.email is None else [self.email, *self.earlier_emails]
+
 
 async def find_event_data(
     queries: Queries, cached_event: CachedEvent, person: str, registration_id: str = ""

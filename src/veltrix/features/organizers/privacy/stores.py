@@ -107,7 +107,7 @@ class MessageData(PersonalDataStore):
     async def erase(self, subject: DataSubject) -> None:
         documents, entropy = self._ports.documents, self._ports.entropy
         for event_data in subject.events:
-            for email in _emails(subject):
+            for email in subject.emails:
                 await delete_messages_mentioning(
                     documents, entropy, self._signer, self._notification, event_data.cached_event.event, email
                 )
@@ -144,7 +144,7 @@ class DirectMailData(PersonalDataStore):
     def _address_hashes(self, subject: DataSubject) -> list[str]:
         return [
             address
-            for email in _emails(subject)
+            for email in subject.emails
             for address in email_hashes(self._signer, subject.organizer, email)
         ]
 
@@ -153,7 +153,3 @@ class DirectMailData(PersonalDataStore):
         recipient, content = msgspec.msgpack.decode(decrypted, type=tuple[str, bytes])
         subject = message_from_bytes(content, policy=policy.default).get("subject", "")
         return KeptMail(recipient, str(subject), format_timestamp(action.created_ms))
-
-
-def _emails(subject: DataSubject) -> list[str]:
-    return [] if subject.email is None else [subject.email, *subject.earlier_emails]

@@ -33,7 +33,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of, refund_id
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine
 from veltrix.features.payments.bank.refund_accounts import transfer_lines
@@ -166,7 +166,7 @@ class RefundFiles:
     async def mark_returned(self, record: Record[RefundFile], number: int) -> Record[RefundFile]:
         """Mark transfer `number` (from 1) as returned, so it is owed again. Idempotent. Raises `Problem`."""
         async with self._lock(record.document.organizer):
-            record = await self._submit_pending_commands(await self._reload(record))
+            record = await self._submit_pending_commands(await self._store.records.reload(record))
             file = deepcopy(record.value)
             if file.state is not FileState.SENT or number > len(file.transfers()):
                 raise Problem("not_found")
@@ -179,7 +179,7 @@ class RefundFiles:
     async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Finish an interrupted step, and reserve the entries that can be reserved. Raises `Problem`."""
         async with self._lock(record.document.organizer):
-            return await self._submit_pending_commands(await self._reload(record))
+            return await self._submit_pending_commands(await self._store.records.reload(record))
 
     async def reserve_open_files(self, event: Event, registration: Registration) -> bool:
         """Reserve the registration's unreserved entries in open files, so that moving the registration to
@@ -213,7 +213,7 @@ class RefundFiles:
             for record in await self._store.pending_files(organizer):
                 if not all(entry.reserved for entry in record.value.entries):
                     async with self._lock(organizer):
-                        latest = await self._reload(record)
+                        latest = await self._store.records.reload(record)
                         await self._save(latest, latest.value, due_ms=self._ports.clock.now_ms())
 
     @asynccontextmanager
@@ -264,7 +264,7 @@ class RefundFiles:
     ) -> Record[RefundFile]:
         """Move an open file to `state` and process it. Raises `Problem` unless the file ends in `final`."""
         async with self._lock(record.document.organizer):
-            record = await self._submit_pending_commands(await self._reload(record))
+            record = await self._submit_pending_commands(await self._store.records.reload(record))
             if record.value.state is FileState.OPEN:
                 file = replace(record.value, state=state)
                 record = await self._submit_pending_commands(
@@ -436,7 +436,7 @@ class RefundFiles:
         outcome = await self._gateway.append_and_wait(envelope, partition, limits.WAIT_MAX_S, "")
         if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable").retry_after(5)
-        return outcome.decision.outcome is Outcome.ACCEPTED
+        return outcome.is_accepted
 
     async def _occurrence(self, entry: RefundFileEntry) -> BookedOccurrence:
         registration = await self._ports.queries.registration(entry.registration, deleted=True)
@@ -446,15 +446,12 @@ class RefundFiles:
     async def _has_journal(self, event: str) -> bool:
         return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
 
-    async def _reload(self, record: Record[RefundFile]) -> Record[RefundFile]:
-        return await self._store.records.get(record.document.organizer, record.id) or record
-
     async def _save(self, record: Record[RefundFile], file: RefundFile, due_ms: int) -> Record[RefundFile]:
         """Store the file. `due_ms` is when background work should resume it, or 0 if no work remains."""
         latest = record
         while (saved := await self._store.records.change(latest, file, due_ms=due_ms)) is None:
             # A worker's lease changes only the due time. Any other change means that the lock was lost.
-            stored = await self._reload(latest)
+            stored = await self._store.records.reload(latest)
             if stored.document.version <= latest.document.version or stored.value != record.value:
                 raise Problem("unavailable").retry_after(1)
             latest = stored

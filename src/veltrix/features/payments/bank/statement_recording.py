@@ -19,7 +19,6 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.orders.registration import MoneySource, Registration
-from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import statement_of
 from veltrix.features.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts
@@ -90,9 +89,9 @@ class BankTransferRecorder:
             outcome = await submit_and_wait(
                 self._clock, self._submitter.gateway, request, cached_event, identity, command
             )
-            if outcome.decision.outcome is not Outcome.ACCEPTED:
+            if not outcome.is_accepted:
                 raise self._submitter.refusal_problem(request, outcome)
-            updated = None if outcome.result_fact is None else outcome.result_fact.fact.registration
+            updated = outcome.registration
         await self._refund_accounts.save_incoming_transfer(
             updated or registration, command.reference, transfer
         )

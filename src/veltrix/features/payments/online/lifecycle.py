@@ -29,7 +29,7 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.test_mode import accepts_test_money
 from veltrix.features.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.features.payments.online.books.disputes import Disputes
@@ -142,7 +142,9 @@ class OnlinePayments:
             concurrency=round(buyers_per_s * limits.PROVIDER_STEP_S),
             failure_kind_of=_work_kind,
         )
-        self.requested_polls = RequestedPolls(clock, self.work, self._throttle, self.advance, self._latest)
+        self.requested_polls = RequestedPolls(
+            clock, self.work, self._throttle, self.advance, self.records.reload
+        )
 
     async def begin(
         self,
@@ -203,7 +205,7 @@ class OnlinePayments:
         needs_command = not record.value.dates  # otherwise `_open` submits a command for each occurrence
         (is_owner,) = await self.records.add(record)
         if not is_owner:  # the request is a retry
-            record = await self._latest(record)
+            record = await self.records.reload(record)
             if claimed := await self._claim_for_payer(record):
                 record, is_owner = claimed, True
         command = OpenPayment(record.value.registration, record.id, record.value.in_test_mode)
@@ -245,7 +247,7 @@ class OnlinePayments:
             if claimed := await self._claim_for_payer(record):
                 return await self._open_or_queue(claimed, NO_INPUTS)
             await asyncio.sleep(limits.PAYER_POLL_S)
-            record = await self._latest(record)
+            record = await self.records.reload(record)
         return record
 
     async def _claim_for_payer(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
@@ -323,7 +325,7 @@ class OnlinePayments:
             return await self._step(record, inputs)
         except OutcomeUnknown as error:
             _log.warning("payment_outcome_unknown", payment=record.id, error=str(error))
-            return await self._latest(record)
+            return await self.records.reload(record)
         except Unavailable as error:
             _log.warning("payment_provider_unavailable", payment=record.id, error=str(error))
             return await self._retry_later(record)
@@ -388,7 +390,7 @@ class OnlinePayments:
     async def _await_turn(self, record: Record[PaymentRecord], endpoint: Endpoint) -> Record[PaymentRecord]:
         """Wait until the provider takes another request, and return the payment as it is then."""
         await self._throttle(record.document.organizer).acquire(endpoint)
-        return record if self._has_new_lease(record) else await self._latest(record)
+        return record if self._has_new_lease(record) else await self.records.reload(record)
 
     def _has_new_lease(self, record: Record[PaymentRecord]) -> bool:
         return was_claimed_within(record, limits.PAYMENT_INPUTS_FRESH_S, self._ports.clock.now_ms())
@@ -704,7 +706,7 @@ class OnlinePayments:
                 and not (updated.account and record.id in updated.account.test_payments)
             ):
                 payment.needs_reversal = True  # the event's rules version recorded it as real money
-            if decided.decision.outcome is not Outcome.ACCEPTED:
+            if not decided.is_accepted:
                 _log.error("payment_not_recorded", payment=record.id, reason=decided.decision.detail)
                 refund = self.refunds.add(
                     payment, record.id, amount_minor, RefundReason.TOO_LATE, registration
@@ -738,16 +740,13 @@ class OnlinePayments:
         payment.stage, payment.url = Stage.CLOSED, ""
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
         changed = await self.records.change(record, payment, due_ms=0, expires_ms=expires_ms)
-        return changed or await self._latest(record)
+        return changed or await self.records.reload(record)
 
     async def _store(
         self, record: Record[PaymentRecord], payment: PaymentRecord, due_ms: int
     ) -> Record[PaymentRecord]:
         """Store a change, and return the new record, or the latest one after a concurrent change."""
-        return await self.records.change(record, payment, due_ms=due_ms) or await self._latest(record)
-
-    async def _latest(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        return await self.records.get(record.document.organizer, record.id) or record
+        return await self.records.change(record, payment, due_ms=due_ms) or await self.records.reload(record)
 
     async def wait_for_throttle(self, organizer: str) -> None:
         """Wait until the organizer's provider takes another request."""

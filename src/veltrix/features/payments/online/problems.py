@@ -22,7 +22,6 @@ from veltrix.domain.commands import RecordRefund
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.features.payments.online.failed_refunds import FailedRefund, FailedRefunds
 from veltrix.features.payments.online.records import PaymentRecord, Submit
@@ -298,10 +297,10 @@ class PaymentProblemIndex:
             )
             command_key = f"{refund.id}/by-hand"
             decided = await self._submit(draft, command, command_key)
-            if decided is not None and decided.replayed and decided.decision.outcome is not Outcome.ACCEPTED:
+            if decided is not None and decided.replayed and not decided.is_accepted:
                 # An earlier refusal was replayed, so retry under a new command id.
                 decided = await self._submit(draft, command, f"{command_key}/{registration.version}")
-            if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
+            if decided is None or not decided.is_accepted:
                 return False
             updated = draft.value.note_decision(decided) or registration
             failure.share = payment_share_of(failure.share.event, updated, draft.id)

@@ -23,7 +23,6 @@ from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPa
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.orders.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Outcome
 from veltrix.features.payments.online.records import COMMAND_TOPIC, PaymentRecord
 from veltrix.features.series.bookings.mails import BookingMails
 from veltrix.foundation.commands.booked_occurrences import (
@@ -57,7 +56,7 @@ class RecordedPaymentResult(NamedTuple):
 
         Returns False for a repeated command, whose result may be outdated.
         """
-        updated = None if self.decided.result_fact is None else self.decided.result_fact.fact.registration
+        updated = self.decided.registration
         if updated is None or updated.account is UNSET or updated.version <= self.registration.version:
             return False
         # The account lists what each part of a payment is used for (its `pot`): a price, a fee or a refund.
@@ -269,7 +268,7 @@ class Purchases:
         decided = await self.submit(record, command, _command_name(name, record, registration.id))
         if decided is None:
             return None
-        if decided.decision.outcome is not Outcome.ACCEPTED:
+        if not decided.is_accepted:
             # A refused extension means that another worker has closed the checkout.
             return None if is_extension else registration
         return record.value.note_decision(decided) or registration
@@ -287,7 +286,7 @@ class Purchases:
     ) -> None:
         """Send one mail about all occurrences that the payment paid for. Money for a cancelled one is
         refunded, with a mail of its own."""
-        accepted = [share for share in recorded if share.decided.decision.outcome is Outcome.ACCEPTED]
+        accepted = [share for share in recorded if share.decided.is_accepted]
         if not accepted:
             return
         await self._ports.queries.sync_reads()  # the mail says what is left to pay

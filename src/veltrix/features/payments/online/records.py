@@ -285,7 +285,7 @@ class PaymentRecord(msgspec.Struct):
 
     def note_decision(self, command: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""
-        updated = None if command.result_fact is None else command.result_fact.fact.registration
+        updated = command.registration
         if updated is not None:
             self.note_version(updated.id, updated.version)
         return updated

@@ -254,7 +254,7 @@ class RefundTakeover:
                 begin = replace(begin, external=True)
             if (decided := await self._submit(draft, begin, refund.id)) is None:
                 return False
-            refund.recorded = decided.decision.outcome is Outcome.ACCEPTED
+            refund.recorded = decided.is_accepted
             registration = draft.value.note_decision(decided) or registration
         is_sending = payment_share_of(event, registration, draft.id).has_refund(
             refund.id, RefundStatus.SENDING

@@ -28,7 +28,6 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Outcome
 from veltrix.features.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.features.payments.online.failed_refunds import FailedRefunds
 from veltrix.features.payments.online.payer_mails import PayerRefundMails
@@ -433,7 +432,7 @@ class OnlineRefundProcessor:
         decided = await self._submit(draft, command, refund.id)
         if decided is None:
             return None
-        if decided.decision.outcome is not Outcome.ACCEPTED:  # the money has moved meanwhile
+        if not decided.is_accepted:  # the money has moved meanwhile
             refund.state, refund.detail = RefundState.FAILED, decided.decision.detail
             # Only a refund that the organizer asked for is reported as a problem.
             refund.nothing_owed, refund.seen = is_by_organizer, not is_by_organizer

@@ -19,7 +19,6 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Outcome
 from veltrix.features.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
 from veltrix.features.payments.online.refund_commands import begin_command, end_command
 from veltrix.features.payments.online.shares import PaymentShare, PaymentShareLookup
@@ -81,7 +80,7 @@ class LegacyFailures:
             owed_only=owed_minor <= share.line.automatic_minor,
         )
         decided = await self._submit(record, begin, f"{refund.id}/enter/{registration.version}")
-        if decided is not None and decided.decision.outcome is not Outcome.ACCEPTED:
+        if decided is not None and not decided.is_accepted:
             return False  # the money has just moved, and that change triggers another check of the payment
         if decided is not None:
             end = replace(end_command(record, refund, registration, RefundStatus.FAILED), announced=True)

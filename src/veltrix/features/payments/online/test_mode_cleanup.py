@@ -78,7 +78,7 @@ class TestModeCleanup:
             if result is None:
                 return await self._retry_later(record)
             # Also delete the registrations to which tickets were transferred.
-            deleted = None if result.result_fact is None else result.result_fact.fact.registration
+            deleted = result.registration
             registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record

@@ -36,7 +36,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.course_fees import never_paid_minor
 from veltrix.domain.money.orders import order_of, payment_id
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.features.series.bookings.mails import BookingMails
 from veltrix.foundation.commands.booked_occurrences import (
     BookedOccurrence,
@@ -347,7 +347,7 @@ class BookingActions:
             command = _share_command(context, params, registration, amount_minor)
             result = await self._submit(context, registration, command, f"{number}")
             results.append(result)
-            if result.decision.outcome is Outcome.ACCEPTED:
+            if result.is_accepted:
                 updated[registration_id] = _registration_after(result, registration)
                 continue
             if registration_id == shares[0][0]:
@@ -379,14 +379,14 @@ class BookingActions:
             if isinstance(result, BaseException):
                 raise result
             decisions.append(result)
-        any_cancelled = any(outcome.decision.outcome is Outcome.ACCEPTED for outcome in decisions)
+        any_cancelled = any(outcome.is_accepted for outcome in decisions)
         refusal = Refusal.NOT_ACTIVE
         updated = dict[str, Registration]()
         for registration, decided in zip(registrations, decisions, strict=True):
             # The holder asked in time, but the log was unavailable until after the deadline.
             is_late = any_cancelled and decided.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
             outcome = await self._cancel(context, registration, late=True) if is_late else decided
-            if outcome.decision.outcome is Outcome.ACCEPTED:
+            if outcome.is_accepted:
                 updated[registration.id] = _registration_after(outcome, registration)
             else:
                 refusal = outcome.decision.refusal or Refusal.NOT_ACTIVE
@@ -451,7 +451,7 @@ class BookingActions:
         )
         if not isinstance(result, DecidedCommand):
             raise Problem("overloaded")
-        if not by_registrant and result.decision.outcome is Outcome.ACCEPTED and not result.replayed:
+        if not by_registrant and result.is_accepted and not result.replayed:
             decision = decision_ref(result.decision)
             self._audit_log.add(params.operation, context.key, registration.id, registration.event, decision)
         return result
@@ -550,7 +550,7 @@ def _is_by_registrant(params: BookingParams) -> bool:
 
 def _registration_after(result: DecidedCommand, previous: Registration) -> Registration:
     """The registration as a decision left it."""
-    updated = None if result.result_fact is None else result.result_fact.fact.registration
+    updated = result.registration
     return previous if updated is None else updated
 
 

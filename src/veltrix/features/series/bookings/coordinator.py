@@ -104,7 +104,7 @@ class BookingCoordinator:
         booking = Booking(occurrences, request=request_hash, progress_ms=now_ms)
         record = self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms + _RETRY_MS)
         (added,) = await self.records.add(record)
-        return record if added else await self.reload(record)
+        return record if added else await self.records.reload(record)
 
     async def take_holds(self, record: Record[Booking], envelopes: Sequence[Envelope]) -> Record[Booking]:
         """Request the missing holds until one is refused or not decided in time, and advance the booking."""
@@ -114,7 +114,7 @@ class BookingCoordinator:
         for occurrence in _undecided(record.value):
             if now_s() >= until_s or not await self._request_hold(by_command[occurrence.command]):
                 break
-        return await self.advance(await self.reload(record))
+        return await self.advance(await self.records.reload(record))
 
     async def recover(self, organizer: str, booking_id: str, registrations: Mapping[str, str]) -> None:
         """Update or rebuild a booking's record from the ledger after a backup was restored.
@@ -143,9 +143,6 @@ class BookingCoordinator:
             if booking.stage is BookingStage.RELEASING and await self._awaits_bank_transfer(booking, loaded):
                 booking.stage = BookingStage.HELD
             await self.records.add(self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms))
-
-    async def reload(self, record: Record[Booking]) -> Record[Booking]:
-        return await self.records.get(record.document.organizer, record.id) or record
 
     async def advance(self, record: Record[Booking]) -> Record[Booking]:
         """Advance a booking through as many stages as possible now, and return it.
@@ -179,7 +176,7 @@ class BookingCoordinator:
         saved = await self.records.change(record, booking, due_ms=due_ms)
         if needs_payment_request or needs_confirmation_mail:
             await self._invoices.issue_requested_invoice(booking.dates[0].registration)
-        return saved or await self.reload(record)
+        return saved or await self.records.reload(record)
 
     async def _step(self, record: Record[Booking], booking: Booking) -> int:
         """Do the work of the current stage. Returns the next due time, or 0 if nothing is left to do."""
@@ -431,7 +428,7 @@ class BookingCoordinator:
         except Problem as problem:
             _log.warning("date_not_asked_for", event=envelope.event, reason=problem.code)
             return False
-        return isinstance(outcome, DecidedCommand) and outcome.decision.outcome is Outcome.ACCEPTED
+        return isinstance(outcome, DecidedCommand) and outcome.is_accepted
 
 
 def _undecided(booking: Booking) -> list[BookingEntry]:

@@ -25,7 +25,6 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.statement import order_statement
@@ -297,7 +296,7 @@ class EmailSync:
         result = await self._submitter.gateway.append_and_wait(
             envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
         )
-        if not isinstance(result, DecidedCommand) or result.decision.outcome is not Outcome.ACCEPTED:
+        if not isinstance(result, DecidedCommand) or not result.is_accepted:
             raise Problem("overloaded")
         if not by_registrant and not result.replayed:
             decision = decision_ref(result.decision)

@@ -283,7 +283,7 @@ class BookingOperations:
                 raise Problem("overloaded").retry_after(1)
             else:
                 await asyncio.sleep(_CONTENTION_POLL_S)
-            record = await self._coordinator.reload(record)
+            record = await self._coordinator.records.reload(record)
         return record
 
     async def _set_refund_lead_times(

@@ -333,7 +333,7 @@ class PassVisits:
         elif visit.stage is VisitStage.BOOKED:
             due_ms = await self._recheck(record, visit)
         changed = await self.records.change(record, visit, due_ms=due_ms)
-        return changed or await self.records.get(record.document.organizer, record.id) or record
+        return changed or await self.records.reload(record)
 
     async def _schedule_checks(self, organizer: str, subjects: tuple[str, ...]) -> None:
         """Make visits due. Each subject is the id of a visit, or of the pass or occurrence of several."""

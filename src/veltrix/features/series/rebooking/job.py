@@ -153,7 +153,7 @@ class RebookingJob:
             if leave_result.decision.refusal is Refusal.VERSION_CONFLICT:
                 progress.departure = None
                 return Step.CONTINUE
-            if leave_result.decision.outcome is not Outcome.ACCEPTED:
+            if not leave_result.is_accepted:
                 await self._abort(context, new)
         return await self._join(context, progress.departure, new)
 

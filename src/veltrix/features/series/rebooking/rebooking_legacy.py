@@ -36,7 +36,6 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import statement_of
 from veltrix.features.series.rebooking.replacement import (
     ROUTE,
@@ -244,7 +243,7 @@ class LegacyRebookingJob:
         result = await self._commands.submit_named(cached_event, command, ROUTE, f"{context.id}/{name}")
         if result is None:
             raise Problem("overloaded")
-        return result.decision.outcome is Outcome.ACCEPTED
+        return result.is_accepted
 
 
 def _is_invoice_recipient(registration: Registration) -> bool:

@@ -20,7 +20,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.holder_versions import version_after
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
-from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.outcomes import Refusal
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.registrations.access import RegistrationAccess
@@ -408,7 +408,7 @@ class EmailChangeOperations:
         # Apply the new address to the booking's other registrations too.
         async with self._corrections.address_propagation.propagating(None, registration, command):
             outcome = await self._submitter.submit_form(request, envelope, cached_event.partition)
-        if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
+        if isinstance(outcome, DecidedCommand) and not outcome.is_accepted:
             raise self._submitter.refusal_problem(request, outcome)
         await self._notify_old_address(
             cached_event.event,

@@ -181,11 +181,9 @@ class TicketTransferPages:
         outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
         updated_registration: Registration | None = None
         if isinstance(outcome, DecidedCommand):
-            if outcome.decision.outcome is not Outcome.ACCEPTED:
+            if not outcome.is_accepted:
                 raise self._submitter.refusal_problem(request, outcome)
-            updated_registration = (
-                None if outcome.result_fact is None else outcome.result_fact.fact.registration
-            )
+            updated_registration = outcome.registration
         if updated_registration is None:  # not decided yet
             # The link depends on whether the ticket will move to a registration of its own.
             split = await self._registrations.transfer_splits_off(

@@ -18,6 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.formatting.number_parsing import ParsedNumber, currency_of, parse_number
+from veltrix.foundation.spreadsheets.cells import cell_at, filled_cells
 
 
 class StatementField(StrEnum):
@@ -247,14 +248,14 @@ def guess_columns(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
     """Guess the columns of a file without headings from the format of their cells."""
     columns = detect_columns([], rows, "")
     for index, column in enumerate(columns):
-        cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
+        cells = filled_cells(rows, index)
         if column.field is None and cells:
             columns[index] = StatementColumn(
                 next((field for field, fits in _CELL_FORMATS if all(map(fits, cells))), None)
             )
     amounts = [index for index, column in enumerate(columns) if column.field is StatementField.AMOUNT]
     if len(amounts) == 2 and all(
-        _is_debit_credit_pair(*(_cell(row, index) for index in amounts)) for row in rows
+        _is_debit_credit_pair(*(cell_at(row, index) for index in amounts)) for row in rows
     ):
         columns[amounts[0]], columns[amounts[1]] = (
             StatementColumn(StatementField.DEBIT),
@@ -264,10 +265,6 @@ def guess_columns(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
         for index in amounts:  # ambiguous: an amount column may be the balance
             columns[index] = StatementColumn(None)
     return columns
-
-
-def _cell(row: Sequence[str], index: int) -> str:
-    return row[index].strip() if index < len(row) else ""
 
 
 def _is_debit_credit_pair(debit: str, credit: str) -> bool:
@@ -282,10 +279,10 @@ def _is_direction_clear(
 
     It is not if they are unsigned and a column has just two short values, which may mean credit and debit.
     """
-    if any("-" in _cell(row, index) for row in rows for index in amounts):
+    if any("-" in cell_at(row, index) for row in rows for index in amounts):
         return True
     for index, column in enumerate(columns):
-        cells = [cell for row in rows if (cell := _cell(row, index))]
+        cells = [cell for row in rows if (cell := cell_at(row, index))]
         is_short_text = column.field is StatementField.TEXT and max(map(len, cells)) <= _DIRECTION_MAX_CHARS
         if is_short_text and len(set(cells)) == 2 and len(cells) > 2:
             return False

@@ -19,6 +19,7 @@ from veltrix.features.payments.bank.statements.columns import (
     names_counterparty,
 )
 from veltrix.formats.formatting.name_matching import name_key
+from veltrix.foundation.spreadsheets.cells import cell_at
 
 _IBAN_START: Final = re.compile(r"(?=([A-Z]{2}\d\d[A-Z0-9]{11,30}))")
 _IBAN_MIN_CHARS: Final = 15
@@ -61,10 +62,10 @@ def own_accounts(rows: Sequence[Sequence[str]], start: int, columns: Sequence[St
     titles = (cell for row in rows[: max(start - 1, 0)] for cell in row[: limits.SPREADSHEET_COLUMNS_MAX])
     own = {account for title in titles for account in accounts_in_title(title)}
     for index, column in enumerate(columns):
-        title = _cell(heading, index)
+        title = cell_at(heading, index)
         if column.field is not StatementField.ACCOUNT:
             if is_own_account_heading(title):
-                own.update(normalize_account(_cell(row, index)) for row in body)
+                own.update(normalize_account(cell_at(row, index)) for row in body)
         elif not names_counterparty(title):
             own.update(_own_accounts_in_column(body, columns, index, has_heading=bool(title)))
     return own - {""}
@@ -82,9 +83,9 @@ def _own_accounts_in_column(
     ]
     names_by_account = defaultdict[str, set[str]](set)
     for row in rows:
-        if account := normalize_account(_cell(row, index)):
+        if account := normalize_account(cell_at(row, index)):
             names_by_account[account].update(
-                name_key(name) for position in payer_columns[:1] if (name := _cell(row, position))
+                name_key(name) for position in payer_columns[:1] if (name := cell_at(row, position))
             )
     is_first_known_column = not any(column.field for column in columns[:index])
     if payer_columns:
@@ -98,7 +99,3 @@ def _own_accounts_in_column(
         is_own_column = has_heading or is_first_known_column or len(names_by_account) == 1
     # An account that appears with several payers' names cannot be a payer's.
     return (account for account, names in names_by_account.items() if is_own_column or len(names) > 1)
-
-
-def _cell(row: Sequence[str], index: int) -> str:
-    return row[index].strip() if index < len(row) else ""

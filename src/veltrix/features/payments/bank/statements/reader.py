@@ -35,6 +35,7 @@ from veltrix.features.payments.bank.statements.transactions import (
     StatementRow,
 )
 from veltrix.formats.formatting.name_matching import fold_name, fold_with_umlauts, name_key
+from veltrix.foundation.spreadsheets.cells import cell_at
 from veltrix.foundation.spreadsheets.column_mapping import column_letters
 from veltrix.foundation.spreadsheets.csv_reader import decode, read_delimited
 from veltrix.foundation.spreadsheets.reader_protocol import (
@@ -128,7 +129,7 @@ def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> N
         rows = [row for row in table.rows[table.start :] if row]
         overview.rows, overview.file.header_row = len(rows), table.start
         for index, column in enumerate(table.columns):
-            heading = table.heading[index].strip() if index < len(table.heading) else ""
+            heading = cell_at(table.heading, index)
             cells = [row[index].strip() for row in rows[:_SAMPLED_ROWS] if index < len(row)]
             samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES_PER_COLUMN]
             if heading or samples:

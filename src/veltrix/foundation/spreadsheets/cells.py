@@ -1,0 +1,15 @@
+"""Reads the cells of a table whose rows may differ in length."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+
+def cell_at(row: Sequence[str], index: int) -> str:
+    """A cell's text without surrounding spaces; empty beyond the end of the row."""
+    return row[index].strip() if index < len(row) else ""
+
+
+def filled_cells(rows: Iterable[Sequence[str]], index: int) -> list[str]:
+    """The texts in a column that are not empty."""
+    return [text for row in rows if (text := cell_at(row, index))]
