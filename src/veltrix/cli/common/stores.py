@@ -64,12 +64,7 @@ def store_exists(config: Config, file: str = "outreach.db") -> bool:
 
 def request_body(body_type: type[Any], values: dict[str, Any]) -> Any:
     """Validate option values by converting them to a request body type of the API."""
-    import msgspec
 
-    from veltrix.foundation.web.problems import invalid_body
-    from veltrix.foundation.web.requests import parse_msgspec_error
+    from veltrix.foundation.web.requests import convert_body
 
-    try:
-        return msgspec.convert(values, body_type)
-    except msgspec.ValidationError as error:
-        raise invalid_body(parse_msgspec_error(str(error))) from None
+    return convert_body(values, body_type)

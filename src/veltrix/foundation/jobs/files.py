@@ -182,7 +182,7 @@ class JobFileOperations:
         if file is None or not await self._files.exists(organizer, file):
             raise Problem("unknown_file")
         headers = [
-            attachment(f"{file.name}"),
+            attachment(file.name),
             (b"content-length", b"%d" % file.size),
         ]
         return StreamingResponse(

@@ -550,8 +550,7 @@ def _is_by_registrant(params: BookingParams) -> bool:
 
 def _registration_after(result: DecidedCommand, previous: Registration) -> Registration:
     """The registration as a decision left it."""
-    updated = result.registration
-    return previous if updated is None else updated
+    return result.registration or previous
 
 
 def all_cancelled(occurrences: Sequence[BookedOccurrence]) -> bool:

@@ -226,6 +226,10 @@ class Visitor:
         """
         return self.console.mail_notice(self.request, text)
 
+    def mail_count_notice(self, people: int) -> str:
+        """Like `mail_notice`, with the sentence that says how many people get a mail; empty for nobody."""
+        return self.mail_notice(self.text["questions"]["mails"].format(count=people)) if people else ""
+
     def redirect(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
         location = path + (("&" if "?" in path else "?") + f"done={done}" if done else "")

@@ -214,11 +214,6 @@ async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any
     await patch_event(visitor, event, body, fields)
 
 
-def _mail_sentence(visitor: Visitor, people: int) -> str:
-    """Return the sentence that says how many people get a mail, or a warning if mail is not working."""
-    return visitor.mail_notice(visitor.text["questions"]["mails"].format(count=people)) if people else ""
-
-
 async def _impact(visitor: Visitor, event: EventOut, day: DayOut) -> DayImpact | None:
     """Return who is affected if the day is moved or cancelled, or None for a draft."""
     if event.status == "draft":
@@ -244,7 +239,7 @@ async def _times_dialog(
             "ends_at" if pointer.endswith("ends_at") else "starts_at": text
             for pointer, text in faults.items()
         },
-        mailed=_mail_sentence(visitor, impact.people if impact else 0),
+        mailed=visitor.mail_count_notice(impact.people if impact else 0),
     )
 
 
@@ -268,5 +263,5 @@ async def _cancel_dialog(
         forecast=await mail_forecast(visitor, event.time_zone, impact.people, bulk=False) if impact else "",
         fields=fields,
         reasons=visitor.fault_texts(problem),
-        mailed=_mail_sentence(visitor, impact.people if impact else 0),
+        mailed=visitor.mail_count_notice(impact.people if impact else 0),
     )

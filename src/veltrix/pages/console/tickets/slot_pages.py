@@ -285,8 +285,7 @@ async def _count_affected_orders(
 
 def _mail_hint(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
     """Return the sentence that says how many people will be mailed; empty if there are no bookings."""
-    people = len({booking.registration for booking in bookings})
-    return visitor.mail_notice(visitor.text["questions"]["mails"].format(count=people)) if people else ""
+    return visitor.mail_count_notice(len({booking.registration for booking in bookings}))
 
 
 async def _form(

@@ -207,4 +207,4 @@ class TicketDownloads:
 
 
 def _attachment_headers(name: str) -> Headers:
-    return [attachment(f"{name}"), _NO_SNIFFING]
+    return [attachment(name), _NO_SNIFFING]
