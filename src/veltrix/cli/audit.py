@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
 
 if TYPE_CHECKING:
     from veltrix.ops.audit import AuditReport
@@ -25,11 +25,9 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     The platform may run. Exit code 1 if a check fails; the first problems are shown.
     """
     config = load_config(file, data=data).config
-    from veltrix.cli.common.failures import no_data
     from veltrix.cli.common.output import print_json
 
-    if not config.clustered and not (config.data.directory / "log.db").is_file():
-        raise no_data(config.data.directory, "log.db")
+    require_data(config, "log.db")
     started_s = time.monotonic()
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import Progress

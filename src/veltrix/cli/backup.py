@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
 
 if TYPE_CHECKING:
     from veltrix.ops.backup import BackupReport
@@ -47,7 +47,7 @@ def backup(
     Exit code 1 if the audit finds a difference; then no older backup is removed.
     """
     config = load_config(file, data=data).config
-    from veltrix.cli.common.failures import Failure, no_data
+    from veltrix.cli.common.failures import Failure
     from veltrix.formats.manual import MANUAL
 
     if config.clustered:
@@ -56,8 +56,7 @@ def backup(
             f"see {MANUAL}/operators/backup.md#back-up-a-cluster",
             ExitCode.USAGE,
         )
-    if not (config.data.directory / "log.db").is_file():
-        raise no_data(config.data.directory, "log.db")
+    require_data(config, "log.db")
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.backup import back_up

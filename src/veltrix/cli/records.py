@@ -7,14 +7,11 @@ cannot be processed is quarantined (set aside), so that the following records ca
 from __future__ import annotations
 
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
-
-if TYPE_CHECKING:
-    from veltrix.config import Config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
 
 app = typer.Typer(help="List records that were set aside, or skip one.", no_args_is_help=True)
 
@@ -22,7 +19,8 @@ app = typer.Typer(help="List records that were set aside, or skip one.", no_args
 @app.command("list")
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List records that were set aside, with the reason."""
-    config = _require_data(load_config(file, data=data).config)
+    config = load_config(file, data=data).config
+    require_data(config, "log.db")
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import console, print_json, print_table
     from veltrix.ops.records import list_quarantined
@@ -58,7 +56,8 @@ def skip(
 
     Its sender gets the answer `quarantined`. On one machine, stop Veltrix first; a cluster may keep running.
     """
-    config = _require_data(load_config(file, data=data).config)
+    config = load_config(file, data=data).config
+    require_data(config, "log.db")
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import print_json, print_text
     from veltrix.ops.records import skip as run
@@ -72,12 +71,3 @@ def skip(
         print_text(
             f"Skipped record {offset} of partition {partition} ({kind}). The partition continues after it."
         )
-
-
-def _require_data(config: Config) -> Config:
-    """Return `config` unchanged, or raise `Failure` if its data directory has no log."""
-    from veltrix.cli.common.failures import no_data
-
-    if not config.clustered and not (config.data.directory / "log.db").is_file():
-        raise no_data(config.data.directory, "log.db")
-    return config

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
 
 if TYPE_CHECKING:
     from veltrix.cli.trace_path import RegistrationTimeline, Sources
@@ -40,12 +40,11 @@ def trace(
     config = load_config(file, data=data).config
     import asyncio
 
-    from veltrix.cli.common.failures import Failure, no_data
+    from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import print_json
 
     identifier = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
-    if not config.clustered and not (config.data.directory / "ledger.db").is_file():
-        raise no_data(config.data.directory, "ledger.db")
+    require_data(config, "ledger.db")
     timeline = asyncio.run(_find_timeline(config, identifier))
     if timeline is None:
         raise Failure(

@@ -123,3 +123,11 @@ def with_owner_login(config: Config, passwords: Path | None) -> Config:
     if (password := read_passwords(passwords).get("veltrix_owner")) is None:
         raise typer.BadParameter(f"{passwords} has no password for veltrix_owner")
     return replace(config, postgres=replace(config.postgres, user="veltrix_owner", password=Secret(password)))
+
+
+def require_data(config: Config, name: str) -> None:
+    """Raise `Failure` if a single server's data directory lacks this database file."""
+    from veltrix.cli.common.failures import no_data
+
+    if not config.clustered and not (config.data.directory / name).is_file():
+        raise no_data(config.data.directory, name)
