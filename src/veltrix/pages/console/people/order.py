@@ -12,6 +12,7 @@ from veltrix.features.payments.booking_operations import DatesTogetherOut
 from veltrix.features.payments.online.operations import PaymentList, PaymentShown
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import (
+    AttendeeOut,
     BalanceOut,
     RegistrationOut,
     RegistrationView,
@@ -83,6 +84,13 @@ class Order:
             for ticket in self.registration.seats
             if ticket.status != "cancelled" and not ticket.addon_to
         ]
+
+    @property
+    def guests(self) -> dict[str, AttendeeOut]:
+        """The attendees whose e-mail address is not the buyer's, by address."""
+        buyer_email = self.view.contact and self.view.contact.email
+        attendees = (ticket.attendee for ticket in self.registration.seats if ticket.attendee)
+        return {guest.email: guest for guest in attendees if guest.email and guest.email != buyer_email}
 
     def title_of(self, ticket: SeatOut) -> str:
         """Return the names of the ticket's type, time slot and seat.

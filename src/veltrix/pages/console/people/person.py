@@ -21,6 +21,7 @@ from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.locales import regional
 from veltrix.formats.formatting.number_parsing import ParseFailure, parse_amount, whole_number
 from veltrix.formats.texts import as_message_template, texts
+from veltrix.foundation.schemas.registration_responses import AttendeeOut, ContactOut
 from veltrix.foundation.web.form_merging import SEEN, VERSION
 from veltrix.foundation.web.problems import FieldFault, MoneyParam, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
@@ -70,7 +71,7 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
 }
 """The API path (relative to the registration) and request body of each action without form fields."""
 _ACTIONS_TO_CONFIRM: Final = (
-    "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "erase", "keep", "return",
+    "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "keep", "return",
     "take_back", "keep_all", "return_all", "enough", "approve",
 )  # fmt: skip
 _SUCCESS_TEXTS: Final = {
@@ -81,6 +82,7 @@ _SUCCESS_TEXTS: Final = {
     "tickets": "sent",
     "remind": "message_sent",
     "erase": "erased",
+    "erase_guest": "erased",
 }
 """The key of each action's success message. The default is "saved"."""
 _RECIPIENT_COUNTS: Final = {
@@ -90,7 +92,6 @@ _RECIPIENT_COUNTS: Final = {
     "return_all": 1,
     "paid_all": 1,
     "enough": 1,
-    "erase": 0,
 }
 """The number of mail recipients, for actions that do not notify every ticket holder."""
 _LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "list")
@@ -187,6 +188,8 @@ async def _confirmation(
 ) -> HttpResponse | None:
     """Return the confirmation page for an action, or None if it needs no confirmation."""
     contact, action, balance = order.view.contact, fields["action"], order.payment
+    if person := _person_to_erase(order, fields):
+        return await _erasure_confirmation(visitor, order, fields, queries, person)
     amount = _amount(visitor, order, fields)
     confirmation_name = _confirmation_name(order, fields, amount)
     if contact is None or confirmation_name is None:
@@ -205,13 +208,6 @@ async def _confirmation(
             confirmation_name += "_part"  # the event is cancelled, so the rest becomes a fee
     if confirmation_name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
         note = visitor.text["asks"]["disputed_text"]
-    if action == "erase":
-        if contact.email:
-            money, note = await erasure_preview(visitor, order.event, contact.email)
-        else:
-            owed_minor = unsent_refund_minor(balance) if balance else 0
-            money = visitor.fmt.money(owed_minor, balance.currency) if balance and owed_minor else ""
-        confirmation_name = "erase_owed" if money else confirmation_name
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
     if confirmation_name == "cancel_ticket" and (
@@ -220,7 +216,7 @@ async def _confirmation(
         note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
     if action == "move":  # change a ticket's type
         note = await _describe_price_change(visitor, order, fields, queries)
-    if action in ("cancel", "erase") and await _is_removal_published(order, queries):
+    if action == "cancel" and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
     guest_emails = {
         ticket.attendee.email
@@ -242,6 +238,27 @@ async def _confirmation(
         note=note,
         tickets=tickets,
     )
+
+
+def _person_to_erase(order: Order, fields: Fields) -> ContactOut | AttendeeOut | None:
+    """Return the buyer or guest whom the action erases; None for other actions, or if the data is gone."""
+    if fields["action"] == "erase_guest":
+        return order.guests.get(fields.get("guest", ""))
+    return order.view.contact if fields["action"] == "erase" else None
+
+
+async def _erasure_confirmation(
+    visitor: Visitor, order: Order, fields: Fields, queries: Queries, person: ContactOut | AttendeeOut
+) -> HttpResponse:
+    money, note = "", ""
+    if person.email:
+        money, note = await erasure_preview(visitor, order.event, person.email)
+    elif order.payment and (owed_minor := unsent_refund_minor(order.payment)):
+        money = visitor.fmt.money(owed_minor, order.payment.currency)
+    if person is order.view.contact and await _is_removal_published(order, queries):
+        note = f"{note} {visitor.text['draw']['removal_published']}".strip()
+    name = "erase_owed" if money else "erase_person"
+    return ask_confirmation(visitor, order.event, fields, name, 0, who=person.name, money=money, note=note)
 
 
 def _givers(order: Order) -> str:
@@ -309,10 +326,9 @@ async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> Non
         await reverse_payment(visitor, order, fields)
     elif action == "remind":
         await _remind(visitor, order, key)
-    elif action == "erase" and order.view.contact:
-        email = order.view.contact.email
-        person = {"email": email} if email else {"registration": order.registration.id}
-        await visitor.api.post(f"/v1/events/{order.event.id}/erasures", person, key=key)
+    elif person := _person_to_erase(order, fields):
+        subject = {"email": person.email} if person.email else {"registration": order.registration.id}
+        await visitor.api.post(f"/v1/events/{order.event.id}/erasures", subject, key=key)
     elif action == "edit":
         sections = editable_sections(order.event, order.view)
         if body := build_edit_patch(

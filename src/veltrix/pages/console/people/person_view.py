@@ -169,15 +169,9 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
 
 def _guest_erasures(visitor: Visitor, order: Order) -> Iterator[Action]:
     """Yield an erasure for each attendee with their own address, whose data outlives the buyer's erasure."""
-    buyer_email = order.view.contact and order.view.contact.email
-    names = {seat.attendee.email: seat.attendee.name for seat in order.registration.seats if seat.attendee}
-    path = f"/console/events/{order.event.id}/invitations"  # erases anybody by e-mail address
-    for email, name in names.items():
-        if email and email != buyer_email and visitor.api.may(Scope.WRITE):
-            post = {"action": "erase", "erase": email, "who": name}
-            yield Action(
-                visitor.text["person"]["erase"], path, post=post, icon="trash", hint=name, danger=True
-            )
+    for email, guest in order.guests.items() if visitor.api.may(Scope.WRITE) else ():
+        post = {"action": "erase_guest", "guest": email}
+        yield Action(visitor.text["person"]["erase"], post=post, icon="trash", hint=guest.name, danger=True)
 
 
 def _ticket_lines(rows: Iterable[TicketRow]) -> list[TicketLine]:

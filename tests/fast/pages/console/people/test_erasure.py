@@ -60,8 +60,12 @@ async def test_buyer_and_guest_with_own_address_are_erased_separately(names):
             erasures = [(url, form) for url, form in forms if "Erase personal data" in form]
             assert len(erasures) == len(addresses)
             url, form = erasures[0 if name == "Ada" else -1]
-            page = await owner.send(dict(re.findall(r'name="(\w+)" value="([^"]*)"', form)), url)
+            fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', form))
+            page = await owner.send(fields, url)
+            assert owner.page.url.path == path
             assert owner.confirmation.startswith(f"Erase the data of {name}?")
             assert "The data is erased." in page
             del addresses[name]
             await eventually(shows_only_remaining_addresses)
+            await owner.send(fields, url)  # an outdated page erases nobody else
+            assert owner.page.status_code == 404
