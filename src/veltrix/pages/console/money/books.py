@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from datetime import date, timedelta
+from datetime import timedelta
 from typing import Final
 from urllib.parse import quote
 
@@ -88,11 +88,12 @@ async def start_accounting_export(visitor: Visitor, fields: Fields) -> HttpRespo
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
-    """Render the page with the result of the latest export job, whose parameters are in `job.order`."""
+    """Render the page with the latest export of the chosen month, by default of the month exported last."""
     jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS_SEARCHED)).items
-    job = next((job for job in jobs if job.kind == "invoice_books"), None)
+    exports = [job for job in jobs if job.kind == "invoice_books"]  # `job.order` has a job's parameters
+    chosen = chosen_month(visitor, default=exports[0].order["month"] if exports else "")
+    job = next((job for job in exports if job.order["month"] == f"{chosen:%Y-%m}"), None)
     unpaid = (job.open_invoices or []) if job else []
-    chosen = chosen_month(visitor)
     months = [present_month(visitor)]
     while len(months) < _MONTHS_OFFERED:
         months.append((months[-1] - timedelta(days=1)).replace(day=1))
@@ -107,7 +108,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
             for month in sorted({chosen, *months}, reverse=True)
         ],
         job=job,
-        job_month=job and visitor.fmt.month(date.fromisoformat(f"{job.order['month']}-01")),
+        job_month=visitor.fmt.month(chosen),
         taxes=_tax_groups(job) if job else [],
         unpaid=unpaid,
         names=await _names(visitor, unpaid),

@@ -65,9 +65,9 @@ class FinancePages(PageGroup):
         return visitor.page("open_amounts.html", totals=totals.items, event_name=partial(event_name, visitor))
 
 
-def chosen_month(visitor: Visitor) -> date:
-    """Return the first day of the month in the query string, by default of the current month."""
-    month = visitor.query.get("month", "")
+def chosen_month(visitor: Visitor, default: str = "") -> date:
+    """Return the first day of the month in the query string, or else of `default` or the current month."""
+    month = visitor.query.get("month", default)
     if MONTH.fullmatch(month):
         return date.fromisoformat(f"{month}-01")
     return present_month(visitor)
@@ -113,6 +113,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
         questions=[transfer_question(visitor, question) for question in transfers.items],
         unlisted=transfers.total - len(transfers.items),
         refunds=refunds[:_REFUNDS_SHOWN],
+        has_more_refunds=len(refunds) > _REFUNDS_SHOWN,
         unaccounted=await count_unaccounted(visitor),
         shows_all=shows_all,
         month=first_day,

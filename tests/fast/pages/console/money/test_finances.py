@@ -11,6 +11,7 @@ import re
 
 from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
+from tests.support.invoices.business import export_accounting
 from tests.support.payments.questions import StatementImporter, statement
 from tests.support.payments.refund_files import RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
@@ -178,3 +179,30 @@ def test_the_link_to_a_refund_file_is_named_like_its_button():
     for language in CONSOLE_LANGUAGES:
         words = texts(language, "console")
         assert words["asks"]["bank_file"] == words["bank_refunds"]["make"], language
+
+
+async def test_a_shortened_list_of_refunds_links_to_all_events():
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
+        events = [await platform.open_event(**TRANSFER_PAYMENT) for _ in range(4)]
+        for event in events:
+            assert "Show all" not in await owner.open(PAGE)
+            await RefundFileClient(platform, event).pay(await order_by_transfer(platform, event, "Ada"), 3000)
+        (link,) = re.findall(r'href="([^"]+)"[^>]*>Show all<', await owner.open(PAGE))
+        page = await owner.open(link)
+        assert all(event in page for event in events)
+
+
+async def test_monthly_books_show_the_export_of_the_selected_month():
+    async with running_console() as (platform, _, sign_in):
+        for month in ("2026-04", "2026-05"):
+            await export_accounting(platform, month)
+        owner = await sign_in()
+        for query, selected, exports in (
+            ("?month=2026-04", "April 2026", ["April 2026"]),
+            ("?month=2026-06", "June 2026", []),
+            ("", "May 2026", ["May 2026"]),
+        ):
+            page = " ".join((await owner.open(f"{PAGE}/books{query}")).split())
+            assert f"selected>{selected}<" in page
+            assert re.findall(r"(\w+ 2026)</h2>", page) == exports
