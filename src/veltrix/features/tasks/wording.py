@@ -16,6 +16,8 @@ from veltrix.ports.queries import EventView
 
 def event_label(spec: EventSpec, fmt: Formatter) -> str:
     """Return the event's title and day, which distinguishes the occurrences of a series."""
+    if spec.abandoned:  # cancelled, and so no longer postponed
+        spec = spec.remainder().as_planned()
     start = (spec if spec.has_date() else spec.remainder()).starts_ms()
     return f"{spec.title.best(fmt.language)} · {fmt.day(start, spec.time_zone)}"
 

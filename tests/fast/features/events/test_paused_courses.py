@@ -201,6 +201,18 @@ async def test_order_and_task_show_the_pause_right_after_an_evening():
         assert "Sat 11 Oct, 19:00" not in page
 
 
+async def test_tasks_do_not_call_a_cancelled_event_postponed():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, COURSE)
+        await event.buy()
+        await move_clock_to_utc("2031-10-11T20:05")
+        await event.call("POST", "/postpone", held_days=HELD, full_refund=False)
+        await event.call("POST", "/cancel")
+        await settle()
+        tasks = (await platform.organizer.get("/v1/tasks")).json()["tasks"]
+        assert {" ".join(task["subject"].split()[2:]) for task in tasks if task["event"]} == {"18 October"}
+
+
 @pytest.mark.parametrize(("rules", "first_day"), [(NEWEST_RULES, "2031-10-18"), (LOSING_RULES, "2031-10-04")])
 async def test_invoice_of_a_buyer_who_waited_begins_with_the_first_charged_day(rules, first_day):
     async with running_platform(rules_version=rules) as platform:
