@@ -35,11 +35,15 @@ class AuditPages(PageGroup):
         events = await menu_events(
             visitor, [filters.get("event", ""), *(change.event or "" for change in page.items)]
         )
+        operations_by_label: dict[str, list[str]] = {}
+        for operation, label in visitor.text["changes"].items():
+            operations_by_label.setdefault(label, []).append(operation)
         return visitor.page(
             "changes.html",
             problem,
             changes=page.items,
             fields=filters,
+            operations=[(",".join(names), label) for label, names in operations_by_label.items()],
             events={event.id: event for event in events},
             older_events=await older_events_link(visitor),
             usual_zone=events[0].time_zone if events else "UTC",

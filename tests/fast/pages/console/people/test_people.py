@@ -267,6 +267,19 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
         assert "Event created</strong>" not in text
 
 
+async def test_audit_log_filter_has_one_option_for_operations_with_the_same_label():
+    async with running_console() as (_, _, sign_in):
+        owner = await sign_in()
+        page = await owner.open("/console/changes")
+        options = re.findall(r'<option value="([^"]+)">([^<]+)<', page)
+        operations = {label: value for value, label in options}
+        assert len(operations) == len(options)
+        imports = operations["Bank file imported"]
+        assert {"importPayments", "importBankStatement"} < set(imports.split(","))
+        assert "selected>Bank file imported<" in await owner.open(f"/console/changes?operation={imports}")
+        assert owner.page.status_code == 200
+
+
 async def test_people_list_shows_quantity_of_identical_tickets():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
