@@ -14,7 +14,7 @@ from __future__ import annotations
 from calendar import monthrange
 from dataclasses import replace
 from datetime import date, datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
@@ -34,6 +34,17 @@ from veltrix.domain.orders.registration import ACTIVE, Pass, Registration, Ticke
 _SATURDAY: Final = 5
 _DAYS_PER_WEEK: Final = 7
 _MONTHS_PER_YEAR: Final = 12
+
+
+class DateShortage(NamedTuple):
+    """The number of dates that a new pass could book, which is less than its visits."""
+
+    dates: int
+    last_day: date | None = None
+    """The last day of the pass's validity; None if the end of the series causes the shortage."""
+
+
+NO_DATES_LEFT: Final = DateShortage(0)
 
 
 def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
@@ -117,12 +128,18 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
     if state.until_ms is not UNSET:
         return state.until_ms
     months = max((terms.months for terms in pass_terms_of(spec, registration)), default=0)
-    purchase_date = _local_date(_pass_purchase_ms(registration), spec.time_zone)
+    last_day = last_valid_day(_pass_purchase_ms(registration), months, spec.time_zone)
+    return _end_of_day_ms(last_day, spec.time_zone)
+
+
+def last_valid_day(purchase_ms: int, months: int, zone: str) -> date:
+    """Return the day `months` after a purchase, or the last day of a shorter month."""
+    purchase_date = _local_date(purchase_ms, zone)
     year, month_index = divmod(
         purchase_date.year * _MONTHS_PER_YEAR + purchase_date.month - 1 + months, _MONTHS_PER_YEAR
     )
     day = min(purchase_date.day, monthrange(year, month_index + 1)[1])
-    return _end_of_day_ms(date(year, month_index + 1, day), spec.time_zone)
+    return date(year, month_index + 1, day)
 
 
 def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pass:

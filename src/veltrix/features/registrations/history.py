@@ -57,7 +57,7 @@ from veltrix.domain.facts import (
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.bookings import awaits_payment
 from veltrix.domain.notices import has_days_to_pay
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.statement import recorded_amounts
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.formats.encoding.wire import WireError, decode_command
@@ -424,12 +424,15 @@ def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Eve
     that is not needed."""
     notice = delivery.notice
     takes_place = event.status is not EventStatus.CANCELLED
-    is_scheduled = delivery.status is NoticeStatus.PENDING
+    # A notice expires without a check of whether it is needed. That matters only if the order expired too.
+    is_unchecked = delivery.status is NoticeStatus.PENDING or (
+        delivery.status is NoticeStatus.EXPIRED and registration.status is not RegistrationStatus.EXPIRED
+    )
     if notice.is_delayed_request:  # asks for an online payment some minutes after the order
         is_due = takes_place and awaits_payment(registration)
-        return delivery.detail == NOTHING_TO_PAY or (is_scheduled and not is_due)
+        return delivery.detail == NOTHING_TO_PAY or (is_unchecked and not is_due)
     is_due = takes_place and has_days_to_pay(registration)
-    return notice.to_endpoint or (is_scheduled and notice.kind == NoticeKind.PAYMENT_DUE and not is_due)
+    return notice.to_endpoint or (is_unchecked and notice.kind == NoticeKind.PAYMENT_DUE and not is_due)
 
 
 def _mail_entry(delivery: Delivery) -> tuple[int, HistoryEntry]:

@@ -21,6 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, SeriesMembership
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.passes import DateShortage
 from veltrix.formats.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.formats.texts import LANGUAGES
 from veltrix.foundation.web import headers
@@ -183,7 +184,7 @@ class HttpRequest:
     - `test_mode_notice`: the key of the text that explains why no real money is paid online.
     - `invoice_form_settings`: the settings of the invoice form, if buyers can get invoices.
     - `course`: set if the event is sold only as part of a whole series.
-    - `remaining_dates`: the number of remaining occurrences, if a pass on sale has more visits.
+    - `date_shortage`: set if a pass on sale has more visits than dates to use them on.
     - `series_path`: the path of the series page.
     - `last_order`: the order for which this browser tab last went to the payment page.
     """
@@ -192,6 +193,7 @@ class HttpRequest:
         "_first_message",
         "branding",
         "course",
+        "date_shortage",
         "embedding_sites",
         "event_language",
         "headers",
@@ -211,7 +213,6 @@ class HttpRequest:
         "presentation",
         "receive",
         "recheck_access",
-        "remaining_dates",
         "result",
         "retry_policy",
         "scope",
@@ -253,7 +254,7 @@ class HttpRequest:
         self.invoice_form_settings: tuple[str, bool, bool] | None = None
         self.test_mode_notice = ""
         self.course: Course | None = None
-        self.remaining_dates: int | None = None
+        self.date_shortage: DateShortage | None = None
         self.last_order: Registration | None = None
         self.invitee: Invitee | None = None
         self.series_path = ""

@@ -7,8 +7,11 @@ sending them.
 import pytest
 
 from tests.support.clock import wall_clock
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import order_body, running_platform
 from tests.support.registrations.history import record_mail_notices
+from tests.support.rescheduling import event_with_mail, settle
+from veltrix.domain import limits
 from veltrix.ports.notification.notice_partitions import follow_up_partition
 from veltrix.ports.notification.notices import Notice, PlannedNotices
 
@@ -129,3 +132,21 @@ async def test_entries_with_equal_timestamps_are_in_decision_order():
         entries = await history(platform, created["registration"]["id"])
         kinds = [entry["kind"] for entry in entries if entry["kind"] != "mail"]
         assert kinds == ["registration.confirmed", "registration.cancelled"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("paid", [True, False])
+async def test_payment_reminder_that_an_outage_prevented_is_shown_only_if_the_order_stayed_unpaid(paid):
+    async with event_with_mail(**TRANSFER_PAYMENT) as harness:
+        platform = harness.platform
+        response = await platform.register(harness.event, order_body(payment="transfer"))
+        order = response.json()["registration"]
+        await settle()
+        if paid:
+            body = {"amount_minor": order["payment"]["due_minor"], "source": "transfer"}
+            await platform.organizer.post(f"/v1/registrations/{order['id']}/payments", json=body)
+        wall_clock.advance(25 * limits.DAY_MS)
+        await settle()
+        entries = await history(platform, order["id"])
+        statuses = [entry["status"] for entry in entries if entry.get("notice") == "payment_due"]
+        assert statuses == ([] if paid else ["expired"])

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.console.browsing import mails, running_console, submit_without_confirming
 from tests.support.console.money import figures
+from tests.support.notification.mails import parse_mail
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
     PRICED_EVENT,
@@ -315,3 +316,15 @@ async def test_a_custom_text_does_not_hide_what_becomes_of_a_used_ticket(revalid
         )
         assert news in sent["ada"]
         assert ("We have moved" in sent["bob"]) != revalidates
+
+
+@pytest.mark.parametrize(("seat", "subject"), [(TICKET, "Fee retained"), (GIFT, "Thank you")])
+async def test_subject_about_kept_money_does_not_deny_the_refund_of_the_rest(seat, subject):
+    async with event_with_mail(**GALA | {"refund_steps": []}) as harness:
+        event = EventClient(harness.platform, harness.event)
+        order = await buy(event, seat)
+        await act(event, order, "money-returns", percent=20)
+        await act(event, order, "cancel")
+        await mails_after(harness, act(event, order, "money-returns", keep=True))
+        *_, mail = harness.mailbox.sent.values()
+        assert parse_mail(mail.content).message["subject"].partition(":")[0] == subject

@@ -15,6 +15,7 @@ from veltrix.domain.money.pricing import (
     AppliedCode,
 )
 from veltrix.domain.orders.registration import PaymentMethod
+from veltrix.domain.passes import NO_DATES_LEFT
 from veltrix.features.payments.online.accounts import NOT_SET_UP
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.number_parsing import whole_number
@@ -46,7 +47,7 @@ SLOTS_NOTICE: Final = "check_slots"
 """The text key of the notice that asks the visitor to check the chosen time slots."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _SINGLE_EVENT_DEFAULTS: Final = dict.fromkeys(
-    ("countdown", "reservation", "changes", "schedule", "few_dates", "is_preview", "seats_only", "waiting")
+    ("countdown", "reservation", "changes", "schedule", "shortage", "is_preview", "seats_only", "waiting")
 )
 """Defaults (None) for the template variables that only the single-event checkout provides."""
 
@@ -144,7 +145,7 @@ def offered_page(
     if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
         closed_reason = texts(language, "pages")["invitation"]["only"]
         page_view = page_view._replace(closed=closed_reason, full=False, opens="", opens_in_ms=0)
-    if request.remaining_dates == 0:  # the event sells passes for a series with no dates left
+    if request.date_shortage == NO_DATES_LEFT:
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
     if request.test_mode_notice == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]

@@ -33,6 +33,7 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.passes import NO_DATES_LEFT
 from veltrix.features.events.seat_availability import SeatAvailability
 from veltrix.features.registrations.register import RegisterHandler
 from veltrix.formats.formatting.formatter import Formatter
@@ -247,7 +248,7 @@ class EventPages:
         else:
             values = await self._pages.fields(request)
         view = await self._view(request, values, recent=RERENDER_FIELD in values)
-        if request.remaining_dates == 0:  # the event sells passes for a series with no dates left
+        if request.date_shortage == NO_DATES_LEFT:
             return self._render(request, view, values, status=409)
         added_indexes = apply_quantities(values, view.event.spec)
         code = await self._codes.check(request, view, values)
@@ -371,7 +372,7 @@ class EventPages:
             request.embedding_sites,
             request.test_mode_notice,
             request.course,
-            request.remaining_dates,
+            request.date_shortage,
             request.series_path,
             request.invoice_form_settings,
         )
@@ -635,7 +636,7 @@ class EventPages:
             "is_preview": is_preview,
             "seats_only": _shows_seats_only(request),
             "reserves": event.spec.payment is not None and event.spec.payment.online is not None,
-            "few_dates": request.remaining_dates,
+            "shortage": request.date_shortage,
             "of_course": request.course is not None,
             "others": request.series_path,
             "schedule": describe_event_days(

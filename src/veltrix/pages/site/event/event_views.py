@@ -104,7 +104,7 @@ class EventViews:
         request.invoice_form_settings = None if details is None else details.buyer_form
         request.course = course
         request.series_path = await self._lists.series.path_of(view.event, request.branding.alias)
-        request.remaining_dates = await self._lists.series.remaining_if_too_few(view.event)
+        request.date_shortage = await self._lists.series.date_shortage(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
             request.test_mode_notice = await self._accounts.payment_warning(view.event.organizer)

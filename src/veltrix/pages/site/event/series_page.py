@@ -21,6 +21,7 @@ from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
+from veltrix.domain.passes import NO_DATES_LEFT, DateShortage, last_valid_day
 from veltrix.features.series.occupancy import occupancy_of, places_left
 from veltrix.features.series.occurrence_generator import (
     active_occurrences,
@@ -203,15 +204,15 @@ class SeriesPages:
     async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
         """Template variables for the passes on sale."""
         pass_sale = await self._pass_sale_event(series)
-        remaining = None if pass_sale is None else _remaining_if_too_few(pass_sale.event.spec, series, now_ms)
-        if pass_sale is None or remaining == 0:
+        shortage = None if pass_sale is None else _date_shortage(pass_sale.event.spec, series, now_ms)
+        if pass_sale is None or shortage == NO_DATES_LEFT:
             return {"passes": []}
         event = self._pages.translated(request, pass_sale.event)
         language = self._pages.language(request)
         return {
             "passes": event_view(event, language, now_ms, pass_sale.pools).on_sale,
             "sale": event.id,
-            "few": remaining,
+            "shortage": shortage,
         }
 
     def _head(self, request: HttpRequest, url: str, views: Sequence[EventView]) -> EventHead:
@@ -280,15 +281,13 @@ class SeriesPages:
         last = await self._load_event(series.dates[-1])
         return last is not None and last.event.status is not EventStatus.DRAFT
 
-    async def remaining_if_too_few(self, sale: Event) -> int | None:
-        """Return the number of remaining occurrences if the event `sale` sells a pass with more visits
-        than remain, otherwise None.
-        """
+    async def date_shortage(self, sale: Event) -> DateShortage | None:
+        """Return the shortage if the event `sale` sells a pass with more visits than usable dates."""
         spec = sale.spec
         if spec.series is None or not spec.sells_passes:
             return None
         series = await self.store.get_cached(sale.organizer, spec.series.id)
-        return None if series is None else _remaining_if_too_few(spec, series, self._clock.now_ms())
+        return None if series is None else _date_shortage(spec, series, self._clock.now_ms())
 
     async def id_in_path(self, request: HttpRequest) -> str:
         """The id of the series that a path names by its id or slug. Raises `Problem` unknown_event."""
@@ -513,15 +512,18 @@ def _describe(series: Series, upcoming: Sequence[Occurrence], language: str) -> 
     return describe_recurrence(shift_recurrence(series.calendar, moves), language)
 
 
-def _remaining_if_too_few(sale: EventSpec, series: Series, now_ms: int) -> int | None:
-    """The number of occurrences until the series ends, if a pass has more visits than that; otherwise
-    None."""
-    remaining = sum(not occurrence.left_out for occurrence in active_occurrences(series, now_ms))
-    max_visits = max(
-        (ticket_type.card.visits for ticket_type in sale.categories if ticket_type.card is not None),
-        default=0,
-    )
-    return remaining if remaining < max_visits and is_finite(series.calendar, series.zone) else None
+def _date_shortage(sale: EventSpec, series: Series, now_ms: int) -> DateShortage | None:
+    """The shortage, if a pass bought now expires or the series ends before all visits can be used."""
+    dates = [occurrence for occurrence in active_occurrences(series, now_ms) if not occurrence.left_out]
+    offers = [offer.card for offer in sale.categories if offer.card is not None and not offer.withdrawn]
+    for terms in sorted(offers, key=lambda terms: terms.months):
+        last_day = last_valid_day(now_ms, terms.months, series.zone)
+        usable = sum(date.undated or date.starts[:10] <= last_day.isoformat() for date in dates)
+        # Only a date after the expiry proves that an endless series will add no usable ones.
+        if usable < min(terms.visits, len(dates)):
+            return DateShortage(usable, last_day)
+    is_too_few = len(dates) < max((terms.visits for terms in offers), default=1)
+    return DateShortage(len(dates)) if is_too_few and is_finite(series.calendar, series.zone) else None
 
 
 def titles_differ(occurrences: Sequence[EventView], language: str) -> bool:

@@ -618,3 +618,23 @@ async def test_bank_transfer_cutoff_does_not_apply_to_passes():
         page = (await platform.public.get(f"/e/{sale}?step=details")).text
         assert "bank transfer" in page
         assert "before the event" not in page
+
+
+@pytest.mark.parametrize(
+    ("today", "last_day", "dates"),
+    [("02-17", "17 March", 0), ("02-18", "18 March", 1), ("02-28", "28 March", 2), ("03-01", "", 3)],
+)
+async def test_pages_warn_of_a_pass_that_expires_too_early_and_still_sell_it(today, last_day, dates):
+    wall_clock.move_to(f"2031-{today}T12:00", "UTC")
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform, offer=OFFER | {"months": 1})
+        longer = await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 5})
+        assert longer.is_success
+        for page in (f"/e/acme/{series}", f"/e/{sale}"):
+            text = " ".join((await platform.public.get(page)).text.split())
+            warnings = re.findall(r"expire as early as (.*?)\. Dates planned until then: (\d+)", text)
+            assert set(warnings) == ({(last_day, str(dates))} if last_day else set())
+            assert "No further dates" not in text
+        form = {"key": new_idempotency_key(), "name": "Bo", "email": "bo@example.org"}
+        response = await platform.public.post(f"/e/{sale}", data=form | {"s0.category": "visits-3"})
+        assert response.status_code == 303

@@ -400,3 +400,21 @@ async def test_a_ticket_without_a_required_answer_is_admitted_with_a_warning(tab
         kind, message = await scan(tab, ticket["ticket"])
         assert kind == "look"
         assert "Not answered: Born" in message
+
+
+TYPE_BEFORE_START = """document.addEventListener("readystatechange", () => {
+  const input = document.querySelector("[data-part=input]");
+  if (input) input.value = "Ada";
+}, { once: true })"""
+"""JavaScript that fills the search field once the page is parsed, before the page's modules run."""
+
+
+async def test_name_typed_while_the_page_loads_is_found(tmp_path):
+    with browser(tmp_path) as tab:
+        async with running_console() as (platform, _, _), served(platform) as url:
+            event = await platform.open_event(payment={"at_door": True})
+            await register_tickets(platform, event, "Ada")
+            await tab.run_on_new_pages(TYPE_BEFORE_START)
+            await open_check_in(tab, platform, url, event)
+            assert await tab.run("document.querySelector('[data-part=input]').value") == "Ada"
+            assert "Ada" in await tab.run("document.querySelector('[data-part=found]').innerText")

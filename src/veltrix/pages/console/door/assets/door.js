@@ -736,6 +736,7 @@ async function start() {
     }
   });
   input.addEventListener("input", search);
+  search(); // the helper may have typed while the page loaded
   document.addEventListener("visibilitychange", stayAwake);
   stayAwake();
   part("undo").addEventListener("click", () => last());
