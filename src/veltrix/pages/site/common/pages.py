@@ -238,7 +238,7 @@ class Pages:
         else:
             values = await self.fields(request)
         access = await self._registrations.resolve_for_page(request)
-        await self.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
+        await self.load_event_branding(request, access.cached_event.event)
         return values, access
 
     def request(self, access: RegistrationAccess, name: str, values: dict[str, str]) -> RequestIdentity:
@@ -327,6 +327,9 @@ class Pages:
         """Load the organizer's branding for the event into `request.branding`, which the templates use."""
         request.branding = await self._brandings.find(organizer, event)
         request.mail_state = await self.mail_states.of(organizer)
+
+    async def load_event_branding(self, request: HttpRequest, event: Event) -> None:
+        await self.load_branding(request, event.organizer, event.id)
 
     async def load_presentation(self, request: HttpRequest, event: Event) -> None:
         request.presentation = await self._presentations.find_for_page(event)

@@ -126,7 +126,7 @@ class DrawPages:
     async def _render(
         self, request: HttpRequest, event: Event, back: str, registration: Registration | None
     ) -> HttpResponse:
-        await self._pages.load_branding(request, event.organizer, event.id)
+        await self._pages.load_event_branding(request, event)
         fmt = self._pages.formatter(request)
         proof = draw_proof(event, fmt.now_ms, self._settings.current.beacon_public_key)
         words = texts(fmt.language, "draw_check")

@@ -190,7 +190,7 @@ class EventPreviewOperations:
 
     async def _render(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page as it will look when the event is open, with registration disabled."""
-        await self._pages.load_branding(request, view.event.organizer, view.event.id)
+        await self._pages.load_event_branding(request, view.event)
         await self._pages.load_presentation(request, view.event)
         as_open = replace(view, event=replace(view.event, status=EventStatus.OPEN))
         return self._event_pages.preview(request, as_open)

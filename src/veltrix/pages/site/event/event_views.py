@@ -97,7 +97,7 @@ class EventViews:
     async def prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
         """Store the event's page settings on the request, and return the event as this visitor may see it."""
         request.use_event_languages(view.event.spec)
-        await self._pages.load_branding(request, view.event.organizer, view.event.id)
+        await self._pages.load_event_branding(request, view.event)
         if request.invitee or not (view.event.spec.invited_only and view.event.spec.hides_details):
             await self._pages.load_presentation(request, view.event)
         details = await self._details.offered(view.event.organizer)

@@ -93,5 +93,5 @@ class CheckoutRedirect:
             return HttpResponse(
                 303, b"", [(b"location", payment_record.value.url.encode()), *SECURITY_HEADERS]
             )
-        await self._pages.load_branding(request, event.organizer, event.id)
+        await self._pages.load_event_branding(request, event)
         return self._pay_pages.forward_to_provider(request, payment_record, order_path)

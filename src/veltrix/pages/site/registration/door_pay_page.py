@@ -87,9 +87,7 @@ class DoorPayPages:
         access = await self._registrations.resolve_link(
             self._signer.link(registration.id, registration.holder)
         )
-        await self._pages.load_branding(
-            request, access.cached_event.event.organizer, access.cached_event.event.id
-        )
+        await self._pages.load_event_branding(request, access.cached_event.event)
         return access
 
     async def _render(

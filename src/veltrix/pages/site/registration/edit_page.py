@@ -76,9 +76,7 @@ class EditRegistrationPages:
         access = await self._registrations.resolve_for_page(request)
         if not can_change(access.registration, access.cached_event.event):
             return self._pages.redirect(request, f"/r/{access.link}")
-        await self._pages.load_branding(
-            request, access.cached_event.event.organizer, access.cached_event.event.id
-        )
+        await self._pages.load_event_branding(request, access.cached_event.event)
         fields = await self._stored_fields(access)
         return self._render(request, access, fields | {SEEN: field_hashes(fields)})
 

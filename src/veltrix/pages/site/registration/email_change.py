@@ -455,7 +455,7 @@ class EmailChangeOperations:
     ) -> HttpResponse:
         pages = self._pages
         event = access.cached_event.event
-        await pages.load_branding(request, event.organizer, event.id)
+        await pages.load_event_branding(request, event)
         language = pages.language(request)
         person = await self._person(access.registration, access.seat)
         status = None if sent is None else await self._mailer.status(sent.letter)
@@ -484,7 +484,7 @@ class EmailChangeOperations:
     ) -> HttpResponse:
         pages = self._pages
         event = cached_event.event
-        await pages.load_branding(request, event.organizer, event.id)
+        await pages.load_event_branding(request, event)
         language = pages.language(request)
         return pages.page_with_problem(
             request,

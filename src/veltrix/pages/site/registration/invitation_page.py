@@ -86,7 +86,7 @@ class InvitationPages:
     ) -> HttpResponse:
         pages = self._pages
         view = as_invited(opened.view, request.invitee)
-        await pages.load_branding(request, view.event.organizer, view.event.id)
+        await pages.load_event_branding(request, view.event)
         await pages.load_presentation(request, view.event)
         event = pages.translated(request, view.event)
         fmt = pages.formatter(request)

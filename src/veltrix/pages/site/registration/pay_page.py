@@ -106,9 +106,7 @@ class PayPages:
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Redirect to the provider once it has opened the payment; until then, show a waiting page."""
         access = await self._registrations.resolve_for_page(request)
-        await self._pages.load_branding(
-            request, access.cached_event.event.organizer, access.cached_event.event.id
-        )
+        await self._pages.load_event_branding(request, access.cached_event.event)
         open_payment = await self._await_open_payment(access)
         return self.forward_to_provider(request, open_payment, f"/r/{access.link}")
 

@@ -278,7 +278,7 @@ class RegistrationRenderer:
         self, request: HttpRequest, access: RegistrationAccess, placeholders: Placeholders | None = None
     ) -> dict[str, Any]:
         pages = self._pages
-        await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
+        await pages.load_event_branding(request, access.cached_event.event)
         request.use_event_languages(access.cached_event.event.spec)
         fmt = pages.formatter(request)
         translated = self._translated(request, access.cached_event.event, fmt)

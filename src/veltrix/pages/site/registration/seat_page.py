@@ -64,7 +64,7 @@ class SeatChoicePages:
         if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
             # `all=1` shows the whole order page, which might otherwise redirect to the tickets.
             return pages.redirect(request, f"/r/{access.link}", extra_query="&all=1")
-        await pages.load_branding(request, event.organizer, event.id)
+        await pages.load_event_branding(request, event)
         spec = pages.translated(request, event).spec
         fmt = pages.formatter(request)
         taken = (await self._availability.taken(event)).difference(order.reserved_seats().values())

@@ -93,9 +93,7 @@ class TicketTransferPages:
             offer = await self._offers.build_offer(access, number)
         except Problem as problem:
             return await self._registration_pages.page(request, access, problem=problem)
-        await self._pages.load_branding(
-            request, access.cached_event.event.organizer, access.cached_event.event.id
-        )
+        await self._pages.load_event_branding(request, access.cached_event.event)
         event = self._pages.translated(request, access.cached_event.event)
         language = self._pages.language(request)
         text = texts(language, "pages")
@@ -235,7 +233,7 @@ class TicketTransferPages:
         access, ticket = await self._offers.resolve_offer(token)
         if access.cached_event.event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED.value)
-        await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
+        await pages.load_event_branding(request, access.cached_event.event)
         event = pages.translated(request, access.cached_event.event)
         language = pages.language(request)
         page_view = event_view(event, language, self._clock.now_ms())

@@ -202,7 +202,7 @@ class BookingPages:
         """Book the form's dates, and wait until all are held. Raises `Problem`."""
         # Without a chosen date, looking up the empty id raises the error for an unknown event.
         events = [(await self._event_cache.find(event)).event for event in chosen_events(values) or [""]]
-        await self._pages.load_branding(request, events[0].organizer, events[0].id)
+        await self._pages.load_event_branding(request, events[0])
         request.use_event_languages(events[0].spec)
         _apply_ticket_choice(values, events[0].spec)
         body = booking_body(

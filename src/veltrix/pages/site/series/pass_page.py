@@ -384,7 +384,7 @@ class PassPages:
         own = [visit_pass] if holds_pass(access) and may_withdraw(spec, visit_pass, now_ms) else []
         if not (own or gifts):
             return self._pages.redirect(request, f"/r/{access.link}")
-        await self._pages.load_branding(request, event.organizer, event.id)
+        await self._pages.load_event_branding(request, event)
         person = await self._buyer(access)
         defaults = {} if person is None else {"name": person.name, "email": person.email}
         # Simulate the withdrawal to show the refund, and what is kept for visits already made.

@@ -100,7 +100,7 @@ class VisitPages:
         """
         pages = self._pages
         event = view.event
-        await pages.load_branding(request, event.organizer, event.id)
+        await pages.load_event_branding(request, event)
         spec = pages.translated(request, event).spec
         fmt = pages.formatter(request)
         pass_terms = pass_terms_of(access.cached_event.event.spec, access.registration)[0]

@@ -164,7 +164,7 @@ class ResendTicketsOperations:
         cached_event = await self._event_cache.find(request.params["event"])
         if cached_event.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        await self._pages.load_branding(request, cached_event.event.organizer, cached_event.event.id)
+        await self._pages.load_event_branding(request, cached_event.event)
         return cached_event
 
     async def _send(self, request: HttpRequest, cached_event: CachedEvent, email: str) -> None:

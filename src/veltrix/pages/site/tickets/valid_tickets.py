@@ -69,7 +69,7 @@ class ValidTicketLoader:
         """The valid tickets behind the link of a request. Raises `Problem` not_found if there is none."""
         pages = self._pages
         access = await self._registrations.resolve_for_page(request)
-        await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
+        await pages.load_event_branding(request, access.cached_event.event)
         event = pages.translated(request, access.cached_event.event)
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         language = pages.language(request)
