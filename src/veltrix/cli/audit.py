@@ -14,6 +14,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.ops.audit import AuditReport
@@ -46,7 +47,6 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
 
 def _print(report: AuditReport, seconds: float) -> None:
     """Print what was compared, and the verdict."""
-    from rich.text import Text
 
     from veltrix.cli.common.output import console
     from veltrix.cli.vault import summary
@@ -61,30 +61,24 @@ def _print(report: AuditReport, seconds: float) -> None:
     out.print(f"Compared {rows or 'nothing: the ledger is empty'}", soft_wrap=True)
     if report.difference is not None:
         for name, row in (("ledger", report.difference.ledger), ("replay", report.difference.replay)):
-            out.print(Text(f"  {name}: {row if row is not None else '(no such row)'}"), soft_wrap=True)
+            print_line(f"  {name}: {row if row is not None else '(no such row)'}")
     if (journal := report.journal) is not None:
         checked = (
             f"Checked {journal.rows:,} rows of the journal for {journal.registrations:,} registration(s)"
         )
-        out.print(
-            Text(f"The journal was not checked: {journal.skipped}" if journal.skipped else checked),
-            soft_wrap=True,
-        )
+        print_line(f"The journal was not checked: {journal.skipped}" if journal.skipped else checked)
         for problem in journal.problems:
-            out.print(Text(f"  {problem}"), soft_wrap=True)
+            print_line(f"  {problem}")
     if report.draws:
         out.print(f"Repeated {report.draws:,} draw(s)", soft_wrap=True)
     for problem in report.draw_problems:
-        out.print(Text(f"  {problem}"), soft_wrap=True)
+        print_line(f"  {problem}")
     if report.vault is not None:
-        out.print(Text(summary(report.vault)), soft_wrap=True)
+        print_line(summary(report.vault))
     if report.passed:
-        out.print(
-            Text(f"VERDICT PASS: {'; '.join(_verified_statements(report))}", style="bold green"),
-            soft_wrap=True,
-        )
+        print_line(f"VERDICT PASS: {'; '.join(_verified_statements(report))}", style="bold green")
     else:
-        out.print(Text(f"VERDICT FAIL: {report.reason}", style="bold red"), soft_wrap=True)
+        print_line(f"VERDICT FAIL: {report.reason}", style="bold red")
 
 
 def _verified_statements(report: AuditReport) -> Iterator[str]:

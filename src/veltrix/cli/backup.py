@@ -13,6 +13,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.ops.backup import BackupReport
@@ -87,4 +88,4 @@ def _print_report(report: BackupReport) -> None:
     elif report.passed:
         out.print(Text("VERDICT PASS: the copied ledger matches the copied log", style="bold green"))
     else:
-        out.print(Text(f"VERDICT FAIL: {report.audit.reason}", style="bold red"), soft_wrap=True)
+        print_line(f"VERDICT FAIL: {report.audit.reason}", style="bold red")

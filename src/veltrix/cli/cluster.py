@@ -17,6 +17,7 @@ import typer
 from veltrix.cli import cluster_deployment, cluster_hosts, cluster_settings, doctor
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, load_config, read_passwords
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -358,7 +359,7 @@ def _step_reporter() -> Iterator[Callable[[str, int, int], None]]:
         nonlocal last_message
         if message != last_message:
             last_message = message
-            stderr.print(f"[{done}/{total}] {message}", markup=False, soft_wrap=True)
+            print_line(f"[{done}/{total}] {message}", stderr=True)
 
     yield report_step
 
@@ -395,12 +396,12 @@ def _apply_to_nodes(
 
 
 def _print_result(as_json: bool, document: dict[str, Any], text: str) -> None:
-    from veltrix.cli.common.output import console, print_json
+    from veltrix.cli.common.output import print_json
 
     if as_json:
         print_json(document)
     else:
-        console().print(text, markup=False, soft_wrap=True)
+        print_line(text)
 
 
 def _print_status(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool) -> None:
@@ -454,13 +455,8 @@ def _print_status(local_cluster: LocalCluster, statuses: Sequence[Status], as_js
         state = Text(watcher.state, style=colours.get(watcher.state, "dim"))
         table.add_row(watcher.name, "", str(watcher.pid or ""), watcher.url, state, "watches")
     print_table(table)
-    from veltrix.cli.common.output import console
 
-    console().print(
-        f"\nRegister at {' and '.join(urls)}; logs in {local_cluster.directory}/logs",
-        soft_wrap=True,
-        markup=False,
-    )
+    print_line(f"\nRegister at {' and '.join(urls)}; logs in {local_cluster.directory}/logs")
 
 
 def _status_json(local_cluster: LocalCluster, process: Status) -> dict[str, Any]:
@@ -498,7 +494,7 @@ def prepare(
     from veltrix.app.cluster_extra import require_cluster_libraries
     from veltrix.cli.common.exit_codes import ExitCode
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.common.output import console, print_json
+    from veltrix.cli.common.output import print_json
 
     if not config.clustered:
         raise Failure(
@@ -514,7 +510,7 @@ def prepare(
         return
     for engine, steps in steps_by_engine.items():
         for step in steps or ["nothing to do"]:
-            console().print(f"{engine:<10}{step}", markup=False, soft_wrap=True)
+            print_line(f"{engine:<10}{step}")
 
 
 def _prepare_engines(config: Config, passwords: dict[str, str], roles: bool) -> dict[str, Any]:

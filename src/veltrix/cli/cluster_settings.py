@@ -17,6 +17,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, load_config
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.adapters.etcd import EtcdClient
@@ -48,7 +49,7 @@ def get(
         return await settings.get()
 
     document = _with_settings(config, read)
-    from veltrix.cli.common.output import console, escape, print_json, print_table
+    from veltrix.cli.common.output import escape, print_json, print_table
     from veltrix.config.runtime import CLUSTER_SETTING_KEYS
 
     _reject_unknown_keys(keys or [])
@@ -63,7 +64,7 @@ def get(
         table.add_column(column, overflow="fold")
     for row in rows:
         table.add_row(row["key"], escape(str(row["value"])), row["source"])
-    console().print(_summary(document), markup=False, soft_wrap=True)
+    print_line(_summary(document))
     print_table(table)
 
 

@@ -14,6 +14,7 @@ import typer
 from veltrix.cli.cluster_hosts import load_cluster_config
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.ops.findings import CheckResult
@@ -116,13 +117,11 @@ def _print_result(result: CheckResult) -> None:
     out = console()
     out.print(Text.assemble((mark, style), f" {result.name}: {result.said}"), soft_wrap=True)
     if result.remedy:
-        out.print(Text(f"    {result.remedy}", style="dim"), soft_wrap=True)
+        print_line(f"    {result.remedy}", style="dim")
 
 
 def _print_verdict(results: list[CheckResult], *, good: bool) -> None:
-    from rich.text import Text
 
-    from veltrix.cli.common.output import console
     from veltrix.observability.problems import ProblemKind
     from veltrix.ops.findings import State
 
@@ -136,4 +135,4 @@ def _print_verdict(results: list[CheckResult], *, good: bool) -> None:
         headline, colour = "Veltrix runs, but was not reached at its public address", "yellow"
     else:
         headline, colour = "The deployment works", "green"
-    console().print(Text(f"\n{headline}: {summary}.", style=f"bold {colour}"), soft_wrap=True)
+    print_line(f"\n{headline}: {summary}.", style=f"bold {colour}")

@@ -13,6 +13,7 @@ import typer
 
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
+from veltrix.cli.common.output import print_line
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import OnUnknown, Scheme
@@ -103,14 +104,14 @@ def list_(
         ]
 
     rows = with_notification_ports(config, read) if store_exists(config) else []
-    from veltrix.cli.common.output import console, print_json, print_table
+    from veltrix.cli.common.output import print_json, print_table
 
     if as_json:
         print_json(rows)
         return
     if not rows:
         hint = "Create one: veltrix endpoint create --organizer acme https://…"
-        console().print(f"No endpoints. {hint}", markup=False, soft_wrap=True)
+        print_line(f"No endpoints. {hint}")
         return
     from rich.table import Table
     from rich.text import Text
@@ -327,12 +328,9 @@ def _print_secret(result: dict[str, Any], as_json: bool) -> None:
     if as_json:
         print_json(result)
         return
-    from rich.text import Text
 
     out = console()
-    out.print(
-        Text(f"Secret to verify the webhooks of endpoint {result['endpoint']['id']}:\n"), soft_wrap=True
-    )
-    out.print(Text(f"  {result['secret']}", style="bold"), soft_wrap=True)
+    print_line(f"Secret to verify the webhooks of endpoint {result['endpoint']['id']}:\n")
+    print_line(f"  {result['secret']}", style="bold")
     out.print("\nSave it now: it is not shown again. Send a test:\n", soft_wrap=True)
-    out.print(Text(f"  veltrix endpoint ping {result['endpoint']['id']}"), soft_wrap=True)
+    print_line(f"  veltrix endpoint ping {result['endpoint']['id']}")

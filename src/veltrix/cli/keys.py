@@ -18,6 +18,7 @@ from veltrix.cli.common.options import (
     platform_urls,
 )
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
+from veltrix.cli.common.output import print_line
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -72,28 +73,27 @@ def create(
 
 def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
     """Print the key on its own line, followed by commands to try it and to revoke it."""
-    from rich.text import Text
 
     from veltrix.cli.common.output import console
 
     scopes = ", ".join(sorted(stored.scopes))
     out = console()
     out.print(f"API key of {stored.organizer} with permission to {scopes}:\n", soft_wrap=True)
-    out.print(Text(f"  {key}", style="bold"), soft_wrap=True)
+    print_line(f"  {key}", style="bold")
     out.print(
         "\nSave it now: only its hash is stored. Try it on the running platform:\n",
         soft_wrap=True,
     )
     path = "/v1/events" if stored.scopes & {Scope.READ, Scope.WRITE} else "/openapi.json"
-    out.print(Text(f"  curl -H 'Authorization: Bearer {key}' {url}{path}"), soft_wrap=True)
-    out.print(Text(f"\nRevoke it: veltrix key revoke {stored.id}{store_options}"), soft_wrap=True)
+    print_line(f"  curl -H 'Authorization: Bearer {key}' {url}{path}")
+    print_line(f"\nRevoke it: veltrix key revoke {stored.id}{store_options}")
 
 
 @app.command("list")
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List keys by id. The keys themselves are not stored."""
     config = load_config(file, data=data).config
-    from veltrix.cli.common.output import console, print_json, print_table
+    from veltrix.cli.common.output import print_json, print_table
 
     async def read(access: Access) -> list[ApiKey]:
         return await access.keys()
@@ -104,7 +104,7 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
         return
     if not keys:
         hint = "Create one: veltrix key create --organizer acme"
-        console().print(f"No keys in {_store_location(config)}. {hint}", markup=False, soft_wrap=True)
+        print_line(f"No keys in {_store_location(config)}. {hint}")
         return
     from rich.table import Table
     from rich.text import Text
@@ -129,7 +129,7 @@ def revoke(
 ) -> None:
     """Revoke a key. A running platform rejects it within a few seconds."""
     config = platform_config(file, data)
-    from veltrix.cli.common.output import console, print_json
+    from veltrix.cli.common.output import print_json
 
     async def remove(access: Access) -> bool:
         return await access.revoke(key)
@@ -138,12 +138,12 @@ def revoke(
     if as_json:
         print_json({"id": key, "revoked": revoked})
     elif revoked:
-        console().print(f"Revoked {key}.", markup=False, soft_wrap=True)
+        print_line(f"Revoked {key}.")
     else:
         missing = f"there is no key {key} in {_store_location(config)}"
         reason = "this is a key, not its id" if key.startswith("vk_") else missing
         text = f"Nothing revoked: {reason}. veltrix key list shows the ids."
-        console(stderr=True).print(text, markup=False, soft_wrap=True)
+        print_line(text, stderr=True)
     raise typer.Exit(ExitCode.OK if revoked else ExitCode.NEGATIVE)
 
 

@@ -27,6 +27,7 @@ from veltrix.cli.common.options import (
     load_config,
     with_owner_login,
 )
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -380,7 +381,7 @@ def _print_move(report: MoveReport, seconds: float) -> None:
         out.print(Text("VERDICT PASS: the cluster can be started", style="bold green"))
         out.print(f"{report.source} is a backup now: Veltrix does not start on it again.", soft_wrap=True)
     else:
-        out.print(Text(f"VERDICT FAIL: {report.reason}", style="bold red"), soft_wrap=True)
+        print_line(f"VERDICT FAIL: {report.reason}", style="bold red")
 
 
 def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> None:
@@ -405,7 +406,7 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
     )
     data_option = "" if config.clustered else f" --data {shlex.quote(str(config.data.directory))}"
     if advice := _held_notices_advice(report, data_option):
-        out.print(Text(advice), soft_wrap=True)
+        print_line(advice)
     out.print(f"Audit: the ledger {'matches' if report.audit == 'PASS' else 'differs from'} the log.")
     if lost_period := report.lost_period:
         out.print(
@@ -427,9 +428,9 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
             "VERDICT OPEN: the services can be started, but items wait for organizers. Start them, and tell "
             f"the organizers named above. `veltrix restore --check{data_option}` shows what is still open."
         )
-        out.print(Text(verdict, style="bold yellow"), soft_wrap=True)
+        print_line(verdict, style="bold yellow")
     else:
-        out.print(Text(f"VERDICT FAIL: {report.reason}", style="bold red"), soft_wrap=True)
+        print_line(f"VERDICT FAIL: {report.reason}", style="bold red")
 
 
 def _held_notices_advice(report: RestoreReport, data_option: str) -> str:

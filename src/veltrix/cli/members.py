@@ -18,6 +18,7 @@ from veltrix.cli.common.options import (
     platform_urls,
 )
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
+from veltrix.cli.common.output import print_line
 from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ def invite(
         return
     out = console()
     out.print(f"Open this link to sign in as {role.value} of {organizer}. It works once, for 15 minutes:\n")
-    out.print(f"  {url}", markup=False, soft_wrap=True)
+    print_line(f"  {url}")
 
 
 @app.command("list")

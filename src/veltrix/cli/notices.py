@@ -13,6 +13,7 @@ import typer
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.organizers import refuse_alias
+from veltrix.cli.common.output import print_line
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.paging import all_deliveries
@@ -146,11 +147,11 @@ def show(
         return {"notice": _notice_json(deliveries[0]), "attempts": msgspec.to_builtins(attempts)}
 
     document = with_notification_ports(config, read) if store_exists(config, "notices.db") else None
-    from veltrix.cli.common.output import console, print_json
+    from veltrix.cli.common.output import print_json
 
     if document is None:
         text = f"There is no notice {notice}. veltrix notice list shows the ids."
-        console(stderr=True).print(text, markup=False, soft_wrap=True)
+        print_line(text, stderr=True)
         raise typer.Exit(ExitCode.NEGATIVE)
     print_json(document)
 

@@ -14,6 +14,7 @@ import typer
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.organizers import refuse_alias
+from veltrix.cli.common.output import print_line
 from veltrix.cli.common.stores import (
     CLI_AUTHOR,
     problem_to_failure,
@@ -202,6 +203,5 @@ def _print_json(value: Any) -> None:
 
 
 def _print_line(text: str) -> None:
-    from veltrix.cli.common.output import console
 
-    console().print(text, markup=False, soft_wrap=True)
+    print_line(text)

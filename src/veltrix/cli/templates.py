@@ -9,6 +9,7 @@ import typer
 
 from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, request_json
 from veltrix.cli.common.options import Json
+from veltrix.cli.common.output import print_line
 
 app = typer.Typer(help="Manage mail templates.", no_args_is_help=True)
 
@@ -38,14 +39,14 @@ EventOption = Annotated[
 def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List your templates. Other kinds use the built-in texts."""
     response = request_json("GET", "/v1/templates", url, key)
-    from veltrix.cli.common.output import console, print_json, print_table
+    from veltrix.cli.common.output import print_json, print_table
 
     if as_json:
         print_json(response)
         return
     if not response["items"]:
         kinds = ", ".join(response["kinds"])
-        console().print(f"No templates. The kinds are {kinds}.", markup=False, soft_wrap=True)
+        print_line(f"No templates. The kinds are {kinds}.")
         return
     from rich.table import Table
     from rich.text import Text as RichText

@@ -15,6 +15,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
+from veltrix.cli.common.output import print_line
 
 if TYPE_CHECKING:
     from veltrix.cli.trace_path import RegistrationTimeline, Sources
@@ -123,7 +124,7 @@ def _print_timeline(timeline: RegistrationTimeline) -> None:
             has_untimed_steps |= step.at_ms is None and step.name not in CURRENT_STATE_STEPS
             elapsed = "" if elapsed_ms is None else f"{elapsed_ms / 1000:+.3f} s"
             label, detail = step.displayed()
-            out.print(Text(f"  {when:<24}{elapsed:>11}  {label:<12}{detail}"), soft_wrap=True)
+            print_line(f"  {when:<24}{elapsed:>11}  {label:<12}{detail}")
         times = [step.at_ms for step, _ in steps if step.at_ms is not None]
         if len(times) > 1:
             out.print(Text(f"  {'total':<24}{(max(times) - times[0]) / 1000:>10.3f} s", style="bold"))

@@ -42,6 +42,11 @@ def print_text(text: str) -> None:
     sys.stdout.write(f"{text}\n")
 
 
+def print_line(text: str, *, style: str | None = None, stderr: bool = False) -> None:
+    """Print a message for a person at once. Brackets are not markup, and only the terminal wraps the line."""
+    console(stderr=stderr).print(text, style=style, markup=False, soft_wrap=True)
+
+
 def warn(text: str) -> None:
     """Print a note on standard error."""
     console(stderr=True).print(f"[yellow]Note:[/] {escape(text)}", soft_wrap=True)

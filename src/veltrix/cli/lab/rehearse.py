@@ -23,6 +23,7 @@ from veltrix.cli.cluster import (
 from veltrix.cli.cluster import app as cluster_app
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
+from veltrix.cli.common.output import print_line
 from veltrix.cli.lab.cluster_demo import demo
 
 if TYPE_CHECKING:
@@ -187,9 +188,8 @@ async def _run_faults(
 
 
 def _print_step(title: str, text: str) -> None:
-    from veltrix.cli.common.output import console
 
-    console(stderr=True).print(f"{title}: {text}", style="dim", markup=False, soft_wrap=True)
+    print_line(f"{title}: {text}", style="dim", stderr=True)
 
 
 def _open_cluster(directory: Path, profile: ProfileName | None, hosts: int, processing: int) -> LocalCluster:

@@ -17,6 +17,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
+from veltrix.cli.common.output import print_line
 from veltrix.cli.lab.availability import availability
 
 if TYPE_CHECKING:
@@ -124,12 +125,12 @@ def replay(
     else:
         out = console()
         if scenario is not None and scenario.found:
-            out.print(f"It once found: {scenario.found}", soft_wrap=True, markup=False)
+            print_line(f"It once found: {scenario.found}")
         skipped = len(result.timeline) - lines
         if skipped > 0:
             out.print(f"… {skipped:,} earlier lines (--lines; all of them with --json)")
         for line in result.timeline[-lines:] if lines else ():
-            out.print(line, soft_wrap=True, markup=False)
+            print_line(line)
         _print_violations(result)
         out.print(
             f"{result.requests:,} requests, {result.simulated_s:,.1f} simulated s, {result.steps:,} steps"
@@ -179,12 +180,8 @@ def shrink(
     )
     terminal = console()
     terminal.print(f"From {_describe_size(result.plan.size())}, {result.plan.seconds:g} s", markup=False)
-    terminal.print(
-        f"to {_describe_size(shrunk_plan.size())}, {shrunk_plan.seconds:g} s: {path}",
-        markup=False,
-        soft_wrap=True,
-    )
-    terminal.print(complaint, markup=False, soft_wrap=True)
+    print_line(f"to {_describe_size(shrunk_plan.size())}, {shrunk_plan.seconds:g} s: {path}")
+    print_line(complaint)
 
 
 def _describe_size(size: tuple[int, int]) -> str:
@@ -310,6 +307,6 @@ def _print_violations(run: Run) -> None:
     from veltrix.cli.common.output import console
 
     for complaint in run.complaints[:_MAX_VIOLATIONS_SHOWN]:
-        console().print(f"seed {run.seed}: {complaint}", soft_wrap=True, markup=False)
+        print_line(f"seed {run.seed}: {complaint}")
     if len(run.complaints) > _MAX_VIOLATIONS_SHOWN:
         console().print(f"seed {run.seed}: … {len(run.complaints) - _MAX_VIOLATIONS_SHOWN} more")
