@@ -14,7 +14,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import Progress, console, print_json, print_line
 
 if TYPE_CHECKING:
     from veltrix.ops.audit import AuditReport
@@ -26,12 +26,10 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     The platform may run. Exit code 1 if a check fails; the first problems are shown.
     """
     config = load_config(file, data=data).config
-    from veltrix.cli.common.output import print_json
 
     require_data(config, "log.db")
     started_s = time.monotonic()
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.common.output import Progress
     from veltrix.ops.stores import audit as run
 
     with Progress("Replaying", quiet=as_json) as progress:
@@ -48,7 +46,6 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
 def _print(report: AuditReport, seconds: float) -> None:
     """Print what was compared, and the verdict."""
 
-    from veltrix.cli.common.output import console
     from veltrix.cli.vault import summary
 
     out = console()

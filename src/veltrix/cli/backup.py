@@ -13,7 +13,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import Progress, console, print_json, print_line
 
 if TYPE_CHECKING:
     from veltrix.ops.backup import BackupReport
@@ -59,7 +59,6 @@ def backup(
         )
     require_data(config, "log.db")
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.backup import back_up
 
     os.nice(_NICENESS)
@@ -74,8 +73,6 @@ def backup(
 
 def _print_report(report: BackupReport) -> None:
     from rich.text import Text
-
-    from veltrix.cli.common.output import console
 
     out = console()
     out.print(f"Copied {report.size_bytes / 1e6:,.1f} MB to {report.directory}", soft_wrap=True)

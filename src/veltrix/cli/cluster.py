@@ -17,7 +17,7 @@ import typer
 from veltrix.cli import cluster_deployment, cluster_hosts, cluster_settings, doctor
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, load_config, read_passwords
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, escape, print_json, print_line, print_table, warn
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -111,7 +111,6 @@ def open_or_create_cluster(
 
 
 def switch_early_failover(local_cluster: LocalCluster, is_on: bool) -> LocalCluster:
-    from veltrix.cli.common.output import warn
 
     local_cluster = local_cluster.with_early_failover(is_on)
     if is_on and not local_cluster.plan.has_early_failover:
@@ -154,7 +153,6 @@ def up(
     as_json: Json = False,
 ) -> None:
     """Start a test cluster here, or what is missing of it. Waits until it is ready."""
-    from veltrix.cli.common.output import warn
     from veltrix.lab.cluster.monitoring import Monitoring
 
     with cluster_errors_as_failures():
@@ -344,7 +342,6 @@ def _open_cluster(directory: Path) -> Iterator[LocalCluster]:
 @contextmanager
 def _step_reporter() -> Iterator[Callable[[str, int, int], None]]:
     """Yield a progress callback that updates a status line on a terminal, and otherwise prints new steps."""
-    from veltrix.cli.common.output import console, escape
 
     stderr = console(stderr=True)
     if stderr.is_terminal:
@@ -396,7 +393,6 @@ def _apply_to_nodes(
 
 
 def _print_result(as_json: bool, document: dict[str, Any], text: str) -> None:
-    from veltrix.cli.common.output import print_json
 
     if as_json:
         print_json(document)
@@ -406,7 +402,6 @@ def _print_result(as_json: bool, document: dict[str, Any], text: str) -> None:
 
 def _print_status(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool) -> None:
     """Print all processes."""
-    from veltrix.cli.common.output import print_json, print_table
     from veltrix.lab.cluster.monitoring import Monitoring
     from veltrix.ops.setup.cluster_files.topology import Kind
 
@@ -494,7 +489,6 @@ def prepare(
     from veltrix.app.cluster_extra import require_cluster_libraries
     from veltrix.cli.common.exit_codes import ExitCode
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.common.output import print_json
 
     if not config.clustered:
         raise Failure(

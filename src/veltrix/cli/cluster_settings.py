@@ -17,7 +17,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, load_config
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, escape, print_json, print_line, print_table, print_text
 
 if TYPE_CHECKING:
     from veltrix.adapters.etcd import EtcdClient
@@ -49,7 +49,6 @@ def get(
         return await settings.get()
 
     document = _with_settings(config, read)
-    from veltrix.cli.common.output import escape, print_json, print_table
     from veltrix.config.runtime import CLUSTER_SETTING_KEYS
 
     _reject_unknown_keys(keys or [])
@@ -107,7 +106,6 @@ def history(file: ConfigFile = None, as_json: Json = False) -> None:
         return await settings.history()
 
     documents = _with_settings(config, read)
-    from veltrix.cli.common.output import console, escape, print_json, print_table
 
     if as_json:
         print_json([{**_metadata(document), "values": dict(document.values)} for document in documents])
@@ -166,7 +164,6 @@ def rollback(
 def show_epoch(file: ConfigFile = None, as_json: Json = False) -> None:
     """Print the epoch and the newest term."""
     config = load_config(file).config
-    from veltrix.cli.common.output import print_json, print_text
 
     async def read(client: EtcdClient) -> Term:
         from veltrix.adapters.etcd import newest_term
@@ -193,7 +190,6 @@ def raise_(
 ) -> None:
     """Raise the epoch after etcd was restored or replaced. Running processes continue."""
     config = load_config(file).config
-    from veltrix.cli.common.output import print_json, print_text
 
     async def advance_epoch(client: EtcdClient) -> int:
         from veltrix.adapters.etcd import raise_epoch
@@ -286,7 +282,6 @@ def _current_user() -> str:
 
 
 def _print_version(document: SettingsDocument, as_json: bool) -> None:
-    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json({**_metadata(document), "values": dict(document.values)})

@@ -14,7 +14,7 @@ import typer
 from veltrix.cli.cluster_hosts import load_cluster_config
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line
 
 if TYPE_CHECKING:
     from veltrix.ops.findings import CheckResult
@@ -59,7 +59,6 @@ def doctor(
     import asyncio
     from dataclasses import asdict
 
-    from veltrix.cli.common.output import print_json
     from veltrix.ops.doctor import DoctorOptions, examine_all
     from veltrix.ops.findings import State
 
@@ -89,7 +88,6 @@ def may_stop(
     import asyncio
     from dataclasses import asdict
 
-    from veltrix.cli.common.output import print_json
     from veltrix.ops.findings import State
     from veltrix.ops.preflight.maintenance import examine_maintenance
 
@@ -110,8 +108,6 @@ def _ignore_result(result: CheckResult) -> None:
 
 def _print_result(result: CheckResult) -> None:
     from rich.text import Text
-
-    from veltrix.cli.common.output import console
 
     mark, style, _ = _MARKS[result.state]
     out = console()

@@ -13,7 +13,7 @@ import typer
 
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line, print_table, print_text
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import OnUnknown, Scheme
@@ -104,7 +104,6 @@ def list_(
         ]
 
     rows = with_notification_ports(config, read) if store_exists(config) else []
-    from veltrix.cli.common.output import print_json, print_table
 
     if as_json:
         print_json(rows)
@@ -268,7 +267,6 @@ def _with_endpoint(
 
 def _print(result: dict[str, Any], as_json: bool = True, text: str = "") -> None:
     """Print the result as JSON or as text."""
-    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(result)
@@ -323,7 +321,6 @@ def _to_dict(value: Any) -> dict[str, Any]:
 
 def _print_secret(result: dict[str, Any], as_json: bool) -> None:
     """Print the secret on its own line, and the next step."""
-    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json(result)

@@ -18,7 +18,7 @@ from veltrix.cli.common.options import (
     platform_urls,
 )
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line, print_table
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -62,8 +62,6 @@ def create(
 
     _with_key_store(config, add)
     if as_json:
-        from veltrix.cli.common.output import print_json
-
         print_json({**_key_json(stored), "key": key})
     else:
         store_options = f" --config {file}" if file else ""
@@ -73,8 +71,6 @@ def create(
 
 def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
     """Print the key on its own line, followed by commands to try it and to revoke it."""
-
-    from veltrix.cli.common.output import console
 
     scopes = ", ".join(sorted(stored.scopes))
     out = console()
@@ -93,7 +89,6 @@ def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List keys by id. The keys themselves are not stored."""
     config = load_config(file, data=data).config
-    from veltrix.cli.common.output import print_json, print_table
 
     async def read(access: Access) -> list[ApiKey]:
         return await access.keys()
@@ -129,7 +124,6 @@ def revoke(
 ) -> None:
     """Revoke a key. A running platform rejects it within a few seconds."""
     config = platform_config(file, data)
-    from veltrix.cli.common.output import print_json
 
     async def remove(access: Access) -> bool:
         return await access.revoke(key)

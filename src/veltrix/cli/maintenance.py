@@ -27,7 +27,7 @@ from veltrix.cli.common.options import (
     load_config,
     with_owner_login,
 )
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import Progress, console, print_json, print_line, print_text
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -69,7 +69,6 @@ def move(
 
     require_cluster_libraries()
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.move import move as run
 
     source = data.absolute()
@@ -246,7 +245,6 @@ def _repair(
 ) -> RestoreReport:
     """Replace what is lost, and make the stores consistent."""
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.common.output import Progress
     from veltrix.ops.restoring import restore as restoring
 
     with Progress("Checking the stores", quiet=quiet) as progress:
@@ -262,7 +260,6 @@ def _repair(
 def _check_restore(config: Config, *, as_json: bool) -> ExitCode:
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.open_items import print_open_items
-    from veltrix.cli.common.output import print_json, print_text
     from veltrix.ops.restore_check import check_restore
 
     report = run_on_fast_loop(check_restore(config))
@@ -279,7 +276,6 @@ def _check_restore(config: Config, *, as_json: bool) -> ExitCode:
 def _handle_held_notices(config: Config, action: HeldNoticeAction, *, as_json: bool) -> None:
     """Show, send or drop held notices."""
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.common.output import console, print_json
     from veltrix.ops.restoring.restore import resolve_held_notices
 
     count = run_on_fast_loop(
@@ -302,7 +298,6 @@ def _copy_backup(config: Config, backup: Path, keys: Path | None, *, quiet: bool
     """Copy a backup of `veltrix backup` into the data directory."""
     from veltrix.app.data_directory import DataDirectory
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.common.output import Progress
     from veltrix.ops.restoring.backup_copy import copy_backup
 
     if config.clustered:
@@ -328,7 +323,6 @@ def _download_replica(
     from veltrix.app.data_directory import DataDirectory
     from veltrix.app.replica.setup import replica_of
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.common.output import Progress
     from veltrix.ops.restoring.download import download
 
     if not is_only_source:
@@ -359,8 +353,6 @@ def _print_move(report: MoveReport, seconds: float) -> None:
     """Print what was moved, and the verdict."""
     from rich.text import Text
 
-    from veltrix.cli.common.output import console
-
     out = console()
     if report.before:  # an earlier run already completed the move
         out.print(f"{report.source} was moved into this cluster before, completely", soft_wrap=True)
@@ -389,7 +381,6 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
     from rich.text import Text
 
     from veltrix.cli.common.open_items import print_open_items
-    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json(report.to_json())

@@ -18,7 +18,7 @@ from veltrix.cli.common.options import (
     platform_urls,
 )
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line
 from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
@@ -69,7 +69,6 @@ def invite(
 
     public_url, _ = platform_urls(config)
     url = f"{public_url}/console/sign-in/{with_sign_ins(config, add)}"
-    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json({"organizer": organizer, "role": role.value, "url": url})
@@ -86,7 +85,6 @@ def list_(
     """List an organizer's members."""
     config = load_config(file, data=data).config
     refuse_alias(config, organizer)
-    from veltrix.cli.common.output import console, print_json
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:
         stored = await sign_ins.members.members(organizer)
@@ -114,7 +112,6 @@ def remove(
 ) -> None:
     """Remove a member, and sign them out everywhere."""
     config = platform_config(file, data)
-    from veltrix.cli.common.output import console
 
     async def remove_member(sign_ins: SignIns) -> bool:
         return await sign_ins.members.remove(member)

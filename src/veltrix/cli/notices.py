@@ -13,7 +13,7 @@ import typer
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.organizers import refuse_alias
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line, print_table, print_text
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.paging import all_deliveries
@@ -92,7 +92,6 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
         return await ports.deliveries.search(selection, before=None, limit=limit)
 
     deliveries = with_notification_ports(config, read) if store_exists(config, "notices.db") else []
-    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json([_notice_json(delivery) for delivery in deliveries])
@@ -106,8 +105,6 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
 def _print_notices(deliveries: list[Delivery]) -> None:
     from rich.table import Table
     from rich.text import Text
-
-    from veltrix.cli.common.output import print_table
 
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Id", "Time", "Status", "Kind", "To", "Attempts", "Next", "Detail"):
@@ -147,7 +144,6 @@ def show(
         return {"notice": _notice_json(deliveries[0]), "attempts": msgspec.to_builtins(attempts)}
 
     document = with_notification_ports(config, read) if store_exists(config, "notices.db") else None
-    from veltrix.cli.common.output import print_json
 
     if document is None:
         text = f"There is no notice {notice}. veltrix notice list shows the ids."
@@ -214,7 +210,6 @@ def _request_action(
     as_json: bool,
 ) -> None:
     """Request an admin action for the selected notices, one for each organizer."""
-    from veltrix.cli.common.output import print_json, print_text
 
     config = platform_config(file, data)
     refuse_alias(config, organizer)

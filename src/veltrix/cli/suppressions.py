@@ -14,7 +14,7 @@ import typer
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.organizers import refuse_alias
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import print_json, print_line, print_table
 from veltrix.cli.common.stores import (
     CLI_AUTHOR,
     problem_to_failure,
@@ -98,8 +98,6 @@ def list_(
         _print_line(f"{organizer} has no suppressed addresses.")
         return
     from rich.table import Table
-
-    from veltrix.cli.common.output import print_table
 
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Address (hash)", "Category", "Why", "Since", "Detail"):
@@ -197,7 +195,6 @@ def _to_builtins(value: Any) -> Any:
 
 
 def _print_json(value: Any) -> None:
-    from veltrix.cli.common.output import print_json
 
     print_json(value)
 

@@ -9,7 +9,7 @@ import typer
 
 from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, request_json
 from veltrix.cli.common.options import Json
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import print_json, print_line, print_table, print_text, warn
 
 app = typer.Typer(help="Manage mail templates.", no_args_is_help=True)
 
@@ -39,7 +39,6 @@ EventOption = Annotated[
 def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List your templates. Other kinds use the built-in texts."""
     response = request_json("GET", "/v1/templates", url, key)
-    from veltrix.cli.common.output import print_json, print_table
 
     if as_json:
         print_json(response)
@@ -70,7 +69,6 @@ def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
 def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List the variables of templates."""
     definitions = request_json("GET", "/v1/templates", url, key)["variables"]
-    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(definitions)
@@ -85,7 +83,6 @@ def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> N
 def show(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Print a template."""
     response = request_json("GET", _path(kind, locale), url, key)
-    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(response)
@@ -113,7 +110,6 @@ def save(
 ) -> None:
     """Check and save a template. It is used for all further mails in this locale."""
     saved = request_json("PUT", _path(kind, locale), url, key, _body(subject, text, html, event=None))
-    from veltrix.cli.common.output import print_json, print_text, warn
 
     for warning in saved["warnings"]:
         warn(warning)
@@ -127,7 +123,6 @@ def save(
 def remove(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Remove a template, so that the built-in text is used again."""
     request_json("DELETE", _path(kind, locale), url, key)
-    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json({"kind": kind, "locale": locale, "removed": True})
@@ -152,7 +147,6 @@ def preview(
     response = request_json(
         "POST", f"{_path(kind, locale)}/preview", url, key, _body(subject, text, html, event)
     )
-    from veltrix.cli.common.output import print_json, print_text, warn
 
     for warning in response["warnings"]:
         warn(warning)
@@ -180,7 +174,6 @@ def test(
     """Send an example mail to yourself."""
     body = {**_body(subject, text, html, event), "to": to}
     response = request_json("POST", f"{_path(kind, locale)}/test", url, key, body)
-    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(response)

@@ -15,7 +15,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, require_data
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line
 
 if TYPE_CHECKING:
     from veltrix.cli.trace_path import RegistrationTimeline, Sources
@@ -42,7 +42,6 @@ def trace(
     import asyncio
 
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.common.output import print_json
 
     identifier = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
     require_data(config, "ledger.db")
@@ -106,7 +105,6 @@ async def _timeline_from_receipt(
 def _print_timeline(timeline: RegistrationTimeline) -> None:
     from rich.text import Text
 
-    from veltrix.cli.common.output import console
     from veltrix.cli.trace_path import CURRENT_STATE_STEPS, with_elapsed_times
 
     out = console()

@@ -23,7 +23,7 @@ from veltrix.cli.cluster import (
 from veltrix.cli.cluster import app as cluster_app
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import console, print_json, print_line, warn
 from veltrix.cli.lab.cluster_demo import demo
 
 if TYPE_CHECKING:
@@ -100,7 +100,6 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     Uses the cluster of the directory, or starts one. Exit code 1 if an invariant is violated or a goal is
     missed.
     """
-    from veltrix.cli.common.output import console
     from veltrix.lab.rehearsal import report
     from veltrix.lab.rehearsal.interruptions import run_and_clean_up
     from veltrix.lab.rehearsal.rehearse import Rehearsal
@@ -137,7 +136,6 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
 
 
 def _print_and_exit(results: Sequence[Result], *, as_json: bool, allow_slow: bool) -> None:
-    from veltrix.cli.common.output import console, print_json
     from veltrix.lab.rehearsal import report
 
     if as_json:
@@ -193,7 +191,6 @@ def _print_step(title: str, text: str) -> None:
 
 
 def _open_cluster(directory: Path, profile: ProfileName | None, hosts: int, processing: int) -> LocalCluster:
-    from veltrix.cli.common.output import warn
 
     cluster, no_hosts_reason = open_or_create_cluster(directory, profile, ProfileName.HA, hosts, processing)
     if no_hosts_reason:

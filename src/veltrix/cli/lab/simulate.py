@@ -17,7 +17,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
-from veltrix.cli.common.output import print_line
+from veltrix.cli.common.output import Progress, console, print_json, print_line
 from veltrix.cli.lab.availability import availability
 
 if TYPE_CHECKING:
@@ -112,7 +112,6 @@ def replay(
 
     Scenarios of another wire version or Python version are rejected, as they would run differently.
     """
-    from veltrix.cli.common.output import console, print_json
     from veltrix.lab.simulator.explore import run, run_plan
 
     scenario = None if what.isdecimal() else _read_scenario(Path(what))
@@ -156,7 +155,6 @@ def shrink(
 
     Exit code 1 if the run does not fail.
     """
-    from veltrix.cli.common.output import Progress, console
     from veltrix.lab.simulator.explore import run, run_plan
     from veltrix.lab.simulator.scenarios import Scenario, to_text
     from veltrix.lab.simulator.shrink import shrink_run
@@ -244,7 +242,6 @@ def _run_sweep(
 
     `total` is the number of seeds for the progress bar, or 0 if they are endless.
     """
-    from veltrix.cli.common.output import Progress
     from veltrix.lab.simulator.explore import Sweep, explore
 
     started_s = time.monotonic()
@@ -265,7 +262,6 @@ def _run_sweep(
 
 
 def _print_sweep(sweep: Sweep, first_seed: int, elapsed_s: float, *, as_json: bool) -> None:
-    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json(
@@ -304,7 +300,6 @@ def _print_sweep(sweep: Sweep, first_seed: int, elapsed_s: float, *, as_json: bo
 
 
 def _print_violations(run: Run) -> None:
-    from veltrix.cli.common.output import console
 
     for complaint in run.complaints[:_MAX_VIOLATIONS_SHOWN]:
         print_line(f"seed {run.seed}: {complaint}")
