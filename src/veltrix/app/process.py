@@ -63,8 +63,12 @@ def http_processes_of(http: Http) -> int:
     """Return the number of HTTP child processes: as configured, or based on the CPU count."""
     if http.processes is not None:
         return http.processes
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return min(limits.HTTP_PROCESSES_USEFUL, cores // 2)
+    return min(limits.HTTP_PROCESSES_USEFUL, usable_cores() // 2)
+
+
+def usable_cores() -> int:
+    """Return the number of cores on which this process may run."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def child_environment() -> dict[str, str]:

@@ -21,7 +21,7 @@ from veltrix.formats.formatting.name_matching import fold_with_umlauts
 from veltrix.formats.formatting.transliteration import transliterate
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.spreadsheets.column_mapping import column_letters
+from veltrix.foundation.spreadsheets.cells import column_letters
 from veltrix.foundation.spreadsheets.reader_protocol import SeenColumn
 from veltrix.foundation.spreadsheets.seat_lists import FileRow
 from veltrix.foundation.spreadsheets.seat_order import FileSeat

@@ -15,6 +15,8 @@ from typing import Any, Final
 from xml.etree import ElementTree
 from xml.parsers import expat
 
+from veltrix.foundation.spreadsheets.cells import column_index
+
 DisplayedCells = Mapping[tuple[int, int], str]
 """Displayed texts by zero-based row and column."""
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].')
@@ -93,7 +95,7 @@ def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str])
             column = -1
         elif tag == "c":
             letters = attributes.get("r", "").rstrip("0123456789")
-            column = _column_index(letters) if letters else column + 1
+            column = column_index(letters.upper()) if letters else column + 1
             style = attributes.get("s", "") if attributes.get("t", "n") == "n" else ""
         elif tag == "v" and style in formats:
             value = ""
@@ -139,13 +141,6 @@ def apply_number_format(value: str, number_format: str) -> str:
         elif not part.startswith(("[", "_", "*")):
             reversed_chars.append(part.strip('"') if part[0] == '"' else part[-1])
     return "".join(reversed(reversed_chars)).strip()
-
-
-def _column_index(letters: str) -> int:
-    index = 0
-    for letter in letters.upper():
-        index = index * 26 + ord(letter) - ord("A") + 1
-    return index - 1
 
 
 def _ods_cells(archive: zipfile.ZipFile, sheet: str) -> DisplayedCells:

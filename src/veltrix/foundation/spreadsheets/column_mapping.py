@@ -16,7 +16,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.foundation.spreadsheets import exported_columns
 from veltrix.foundation.spreadsheets.attendance import is_status_value
-from veltrix.foundation.spreadsheets.cells import cell_at, filled_cells
+from veltrix.foundation.spreadsheets.cells import cell_at, column_index, filled_cells
 from veltrix.foundation.spreadsheets.column_topics import (
     HEADCOUNT_TOPICS,
     Topic,
@@ -116,24 +116,6 @@ def normalize_heading(text: str) -> str:
 def standard_field_of(heading: str) -> str | None:
     """The field of a well-known heading, such as `email` or `first`."""
     return _FIELD_BY_HEADING.get(layout_key(heading))
-
-
-def column_letters(index: int) -> str:
-    """A spreadsheet's name of the column with this index: A, B, … Z, AA."""
-    name = ""
-    while index >= 0:
-        index, rest = divmod(index, 26)
-        name = chr(ord("A") + rest) + name
-        index = index - 1
-    return name
-
-
-def column_index(column: str) -> int:
-    """The index of the column with these letters."""
-    index = 0
-    for letter in column:
-        index = index * 26 + ord(letter) - ord("A") + 1
-    return index - 1
 
 
 @dataclass(slots=True)

@@ -16,14 +16,13 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.formats.formatting.date_parsing import DayMonth, is_ambiguous
 from veltrix.foundation.spreadsheets.attendance import AttendanceReader
-from veltrix.foundation.spreadsheets.cells import cell_at
+from veltrix.foundation.spreadsheets.cells import cell_at, column_letters
 from veltrix.foundation.spreadsheets.column_mapping import (
     API_COLUMNS,
     REQUIRED_COLUMNS,
     ColumnMapping,
     HeadingMatcher,
     add_export_columns,
-    column_letters,
     explicit_mapping,
     guess_fields,
 )

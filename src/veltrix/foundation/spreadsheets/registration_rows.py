@@ -29,8 +29,8 @@ from veltrix.foundation.spreadsheets.attendance import (
     amount_in,
     is_status_value,
 )
-from veltrix.foundation.spreadsheets.cells import cell_at, filled_cells
-from veltrix.foundation.spreadsheets.column_mapping import ColumnMapping, column_letters, normalize_heading
+from veltrix.foundation.spreadsheets.cells import cell_at, column_letters, filled_cells
+from veltrix.foundation.spreadsheets.column_mapping import ColumnMapping, normalize_heading
 from veltrix.foundation.spreadsheets.column_topics import (
     Topic,
     field_by_stem,

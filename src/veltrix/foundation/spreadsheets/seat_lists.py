@@ -28,7 +28,7 @@ from veltrix.formats.formatting.number_parsing import parse_decimal, whole_numbe
 from veltrix.formats.formatting.pasted_text import plain_text
 from veltrix.foundation.spreadsheets.answer_cells import unescape_cell
 from veltrix.foundation.spreadsheets.attendance import SHOWN_CHARS
-from veltrix.foundation.spreadsheets.column_mapping import column_letters
+from veltrix.foundation.spreadsheets.cells import column_letters
 from veltrix.foundation.spreadsheets.list_reader import describe_column
 from veltrix.foundation.spreadsheets.reader_protocol import ReaderFault, SeenColumn, UnreadableFile
 from veltrix.foundation.spreadsheets.seat_order import (

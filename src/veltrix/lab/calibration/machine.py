@@ -14,7 +14,7 @@ from tempfile import TemporaryFile
 from typing import Final
 
 from veltrix.app.connections import max_connections
-from veltrix.app.process import http_processes_of, raise_file_limit
+from veltrix.app.process import http_processes_of, raise_file_limit, usable_cores
 from veltrix.app.service_settings import provider_rates
 from veltrix.config import Config
 from veltrix.domain.mail.budget import MailBudget
@@ -98,7 +98,7 @@ def read_recovery_times(directory: Path) -> Recovery:
 
 
 def _cores() -> int:
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    cores = usable_cores()
     with suppress(OSError, ValueError):  # "max" is no limit
         quota, period = map(int, (_CGROUP / "cpu.max").read_text("ascii").split())
         cores = min(cores, math.ceil(quota / period))

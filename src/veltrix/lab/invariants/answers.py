@@ -101,7 +101,7 @@ def oversold_in_answers(history: History) -> Iterator[str]:
         attempt.target for attempt in history.attempts if attempt.kind is Kind.CANCEL
     } | history.changed
     for command in history.commands.values():
-        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
+        answer = command.answer
         if answer is not None and answer.status == "confirmed" and answer.registration not in maybe_cancelled:
             for ticket in answer.seats:
                 confirmed.update(rules.categories.get(ticket.category, ()) if ticket.active else ())
@@ -255,7 +255,7 @@ def conflicting_arrivals(history: History) -> Iterator[str]:
     owner: dict[int, str] = {}
     partitions: set[int] = set()
     for key, command in history.commands.items():
-        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
+        answer = command.answer
         if answer is None:
             continue
         partitions.add(answer.partition)
@@ -275,7 +275,7 @@ def real_time_order_violations(history: History) -> Iterator[str]:
     """Check that a command answered before another was sent has the lower arrival number."""
     arrivals: list[Arrival] = []
     for command in history.commands.values():
-        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
+        answer = command.answer
         received_ns = [
             attempt.received_ns
             for attempt in command.attempts

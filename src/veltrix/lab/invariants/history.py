@@ -182,6 +182,10 @@ class CommandAttempts:
     attempts: list[Attempt]
     decided_attempt: Attempt | None = None
 
+    @property
+    def answer(self) -> Answer | None:
+        return None if self.decided_attempt is None else self.decided_attempt.answer
+
 
 @dataclass(frozen=True)
 class History:

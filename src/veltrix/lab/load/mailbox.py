@@ -47,7 +47,7 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
     status = {row.id: row.status for row in history.ledger or ()}
     expected: dict[str, ExpectedMails] = {}
     for command in history.commands.values():
-        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
+        answer = command.answer
         before = expected.get(canonical_address(command.first.email), ExpectedMails(0, 0))
         if answer is None:  # unknown outcome: at most a waitlist mail and a promotion mail
             expected[canonical_address(command.first.email)] = ExpectedMails(

@@ -8,16 +8,12 @@ but not the separately stored records that link them, nor the jobs that move mon
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.formats.encoding.encryption import DecryptionError
-from veltrix.ops.restoring.precautions import event_batches
-from veltrix.ports.paging import all_registrations
-from veltrix.ports.queries import Filter, Queries
+from veltrix.ops.restoring.precautions import orders_of_all_events
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
@@ -29,7 +25,7 @@ async def recover_bookings(session: RestoreSession) -> None:
     bookings = defaultdict[tuple[str, str], dict[str, str]](dict)
     passes, orders_by_visit = list[tuple[str, Registration]](), dict[str, Registration]()
     with suppress(DecryptionError):  # expected after `--new-keys`, and reported separately
-        async for event, registration in _registrations(session.foundation.ports.queries):
+        async for event, registration in orders_of_all_events(session.foundation.ports.queries):
             if event.spec.series is not None:
                 await features.series.rebooking.resume(registration, event)
             is_replacement = registration.account and registration.account.origin
@@ -44,10 +40,3 @@ async def recover_bookings(session: RestoreSession) -> None:
             await features.passes.visits.recover(organizer, visit_pass, orders_by_visit)
         for (organizer, booking_id), registrations in bookings.items():
             await features.bookings.coordinator.recover(organizer, booking_id, registrations)
-
-
-async def _registrations(queries: Queries) -> AsyncIterator[tuple[Event, Registration]]:
-    async for views in event_batches(queries):
-        for view in views:
-            async for registration in all_registrations(queries, Filter(view.event.id)):
-                yield view.event, registration

@@ -6,7 +6,6 @@ uploads and mailed invoices. Each finding is an `OpenItem` that tells the operat
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -21,10 +20,8 @@ from veltrix.formats.formatting.formats import amount
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
-from veltrix.ops.restoring.precautions import event_batches, event_item
+from veltrix.ops.restoring.precautions import event_item, orders_of_all_events
 from veltrix.ops.restoring.repair import RestoreReport, Stores
-from veltrix.ports.paging import registration_pages
-from veltrix.ports.queries import Filter, Queries
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
@@ -54,7 +51,7 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
     assert restore is not None, "take_precautions has saved the restore"
     # Invoices issued since the restore have their own number range, marked by a code such as `GJ4K7P-`.
     new_range = invoice_range(restore.restored_ms)
-    async for event, order in _orders(foundation.ports.queries):
+    async for event, order in orders_of_all_events(foundation.ports.queries):
         if new_invoices := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
             text = f"invoice {new_invoices[-1]} may replace a lost one"
             report.open_items.append(_item("held_invoice", event, order, text, _HELD_INVOICE_REMEDY))
@@ -81,7 +78,7 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
 async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
     """List the orders that a replaced server changed after `after_ms`, which its replacement may lack."""
     items = []
-    async for event, order in _orders(stores.queries):
+    async for event, order in orders_of_all_events(stores.queries):
         if order.changed_ms > after_ms:
             (data,) = await decrypt_registrations(stores.vault, [order])
             buyer = f"{data.person.name} <{data.person.email}>" if data.person else "erased"
@@ -100,14 +97,6 @@ async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
             text = ", ".join(parts)
             items.append(_item("later_order", event, order, text, _LATER_ORDER_REMEDY))
     return items
-
-
-async def _orders(queries: Queries) -> AsyncIterator[tuple[Event, Registration]]:
-    async for views in event_batches(queries):
-        for view in views:
-            async for page in registration_pages(queries, Filter(view.event.id)):
-                for order in page:
-                    yield view.event, order
 
 
 def _item(kind: str, event: Event, order: Registration, text: str, remedy: str) -> OpenItem:

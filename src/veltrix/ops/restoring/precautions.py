@@ -43,7 +43,7 @@ from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores, printable
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventOrder, EventQuery
-from veltrix.ports.paging import event_pages, registration_pages
+from veltrix.ports.paging import all_registrations, event_pages, registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
 
 if TYPE_CHECKING:
@@ -293,3 +293,10 @@ async def event_batches(queries: Queries) -> AsyncIterator[list[EventView]]:
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
         async for page in event_pages(queries, EventQuery(organizer, order=EventOrder.ID)):
             yield page
+
+
+async def orders_of_all_events(queries: Queries) -> AsyncIterator[tuple[Event, Registration]]:
+    async for views in event_batches(queries):
+        for view in views:
+            async for registration in all_registrations(queries, Filter(view.event.id)):
+                yield view.event, registration

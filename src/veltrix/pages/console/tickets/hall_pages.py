@@ -19,7 +19,7 @@ from veltrix.domain import limits
 from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, HallError, Seat, Section, parse_hall
 from veltrix.features.imports.seating_plans import SeatingPlanOut, UnreadablePlan
 from veltrix.foundation.schemas.events import CategoryOut, EventOut
-from veltrix.foundation.spreadsheets.column_mapping import column_letters
+from veltrix.foundation.spreadsheets.cells import column_letters
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import patch_event, read_event

@@ -35,8 +35,7 @@ from veltrix.features.payments.bank.statements.transactions import (
     StatementRow,
 )
 from veltrix.formats.formatting.name_matching import fold_name, fold_with_umlauts, name_key
-from veltrix.foundation.spreadsheets.cells import cell_at
-from veltrix.foundation.spreadsheets.column_mapping import column_letters
+from veltrix.foundation.spreadsheets.cells import cell_at, column_letters
 from veltrix.foundation.spreadsheets.csv_reader import decode, read_delimited
 from veltrix.foundation.spreadsheets.reader_protocol import (
     FileOverview,
