@@ -165,7 +165,7 @@ class Visitor:
 
         The header is `values["header"]` if given, else the header of `values["event"]`, else the section's
         header. Unless `values` overrides them, the template gets a new Idempotency-Key as `key` and the
-        validation messages as `faults`.
+        validation messages as `faults`. `event_path` is the address of the event in the console.
         """
         problem = problem or (self._refused.problem if self._refused else None)
         values = {
@@ -198,9 +198,11 @@ class Visitor:
         return response
 
     def _render(self, template: str, problem: ProblemBody | None, values: dict[str, Any]) -> HttpResponse:
+        event = values.get("event")
         return self.console.render(
             self.request,
             template,
+            event_path=f"/console/events/{event.id}" if event else None,
             member=self.member,
             profile=self.console.sign_ins.profile(self.member),
             navigation=self.navigation,
