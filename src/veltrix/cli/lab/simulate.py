@@ -64,9 +64,8 @@ def explore(
     Exit code 1 if a seed fails. `veltrix simulate replay SEED` then shows what happened, and `shrink SEED`
     reduces the run.
     """
-    deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
     chosen = islice(_seeds(base, features), seeds)
-    sweep, elapsed_s = _run_sweep(chosen, seconds, jobs, deadline_s, total=seeds, quiet=as_json)
+    sweep, elapsed_s = _run_sweep(chosen, seconds, jobs, minutes, total=seeds, quiet=as_json)
     _print_sweep(sweep, base, elapsed_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
@@ -93,9 +92,8 @@ def soak(
     """
     first = int(time.time()) * 1_000 if base is None else base
     with failures.open("a", encoding="utf-8") as failures_file:  # fail early if the file is not writable
-        deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
         seeds = _seeds(first, features)
-        sweep, elapsed_s = _run_sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
+        sweep, elapsed_s = _run_sweep(seeds, seconds, jobs, minutes, quiet=as_json, until_one_fails=True)
         failures_file.writelines(f"{run.seed}\t{seconds:g} s\t{run.complaints[0]}\n" for run in sweep.failed)
     _print_sweep(sweep, first, elapsed_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
@@ -232,19 +230,20 @@ def _run_sweep(
     seeds: Iterable[int],
     seconds: float,
     jobs: int,
-    deadline_s: float,
+    minutes: float,
     *,
     quiet: bool,
     total: int = 0,
     until_one_fails: bool = False,
 ) -> tuple[Sweep, float]:
-    """Run seeds until they run out, the deadline or Ctrl-C. Return the results and the elapsed seconds.
+    """Run seeds until they run out, `minutes` pass or Ctrl-C. Return the results and the elapsed seconds.
 
     `total` is the number of seeds for the progress bar, or 0 if they are endless.
     """
     from veltrix.lab.simulator.explore import Sweep, explore
 
     started_s = time.monotonic()
+    deadline_s = started_s + minutes * 60 if minutes else float("inf")
     sweep = Sweep()
     with Progress("Exploring", quiet=quiet) as progress:
         try:

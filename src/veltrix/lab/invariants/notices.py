@@ -43,9 +43,7 @@ class NoticeState:
     """The number of attempts whose outcome is unknown, or None if that was not tracked."""
 
 
-def wrong_notice_counts(
-    facts: Iterable[NumberedFact], states: Iterable[NoticeState], channels: int = 1
-) -> Iterator[str]:
+def wrong_notice_counts(facts: Iterable[NumberedFact], states: Iterable[NoticeState]) -> Iterator[str]:
     """Find facts without exactly one notice for each recipient and channel."""
     counts_by_fact: dict[FactPosition, Counter[str]] = defaultdict(Counter)
     delayed_payment_requests: set[FactPosition] = set()
@@ -78,7 +76,7 @@ def wrong_notice_counts(
             yield f"fact {fact.partition}-{fact.seq}: its notice was delayed, but asks for no online payment"
         if fan_out(fact.fact) is not None:
             continue  # sent to everybody in the event, so the recipients depend on timing
-        expected = _recipient_count(fact.fact, holders) * channels
+        expected = _recipient_count(fact.fact, holders)
         if expected != counts.total():
             where = f"fact {fact.partition}-{fact.seq} ({fact.fact.kind})"
             yield f"{where}: {counts.total()} notices for {expected} recipients"

@@ -63,13 +63,13 @@ class Shop:
         return await self._client.request(method, url, json=body, headers=headers, timeout=_REQUEST_TIMEOUT_S)
 
     async def send_until_decided(
-        self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
+        self, method: str, path: str, body: Json | None = None, *, public: bool = False
     ) -> httpx2.Response:
         """Retry a request with the same idempotency key until it is accepted or refused.
 
         A booking in the state "taking" is still reserving its tickets, so it is retried too.
         """
-        key = key or secrets.token_hex(16)
+        key = secrets.token_hex(16)
 
         async def attempt() -> httpx2.Response | None:
             try:

@@ -162,9 +162,10 @@ class AddedQuestions:
         event = access.cached_event.event
         fmt = self._pages.formatter(request)
         event = pages.translated(request, replace(event, spec=replace(event.spec, form=form)))
-        response = pages.page(
+        return pages.page_with_problem(
             request,
             "order_questions.html",
+            problem,
             event=event_view(event, fmt.language, fmt.now_ms),
             link=access.link,
             category=event.spec.ticket_type(type_key),
@@ -174,10 +175,7 @@ class AddedQuestions:
             },
             values=values,
             errors=faults_by_field(problem, fmt.language),
-            problem=problem and problem.body(fmt.language, request.trace_id),
         )
-        response.status = problem.status if problem else 200
-        return response
 
 
 def _validated_answers(

@@ -77,19 +77,17 @@ class SeatChoicePages:
             for ticket in order.tickets(with_ended=True)
             if ticket.number in chosen
         ]
-        response = pages.page(
+        return pages.page_with_problem(
             request,
             "order_spots.html",
+            problem,
             link=access.link,
             key=pages.new_idempotency_key(),
             seat_map=SeatMap(hall, taken, tickets, values.get("hall_part", ""), fmt.language),
             redrawing={},  # the "redraw" button needs no extra HTML attributes
             values={},
             errors={},
-            problem=None if problem is None else problem.body(fmt.language, request.trace_id),
         )
-        response.status = 200 if problem is None else problem.status
-        return response
 
 
 def _chosen_seats(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:

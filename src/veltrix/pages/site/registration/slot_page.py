@@ -227,9 +227,10 @@ class SlotChoicePages:
         may_remove = (
             item.addon and not item.price_minor and judge_return(spec, order, item, fmt.now_ms).is_offered
         )
-        response = pages.page(
+        return pages.page_with_problem(
             request,
             "order_slots.html",
+            problem,
             link=access.link,
             sent={"key": pages.new_idempotency_key(), "add" if is_adding else "seat": item.number},
             current="" if is_adding else ticket_kind_label(spec, item.kind, fmt),
@@ -249,10 +250,7 @@ class SlotChoicePages:
             may_remove=may_remove,
             values={},
             errors={},
-            problem=None if problem is None else problem.body(fmt.language, request.trace_id),
         )
-        response.status = 200 if problem is None else problem.status
-        return response
 
 
 def _requested_item(order: Registration, values: Mapping[str, str]) -> Ticket | None:
