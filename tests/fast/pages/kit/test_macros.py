@@ -38,6 +38,12 @@ def test_macros_escape_content_and_attributes_exactly_once():
     assert "&lt;s" not in html.replace("&lt;script", ""), "the macros' own tags are not escaped"
 
 
+def test_form_sends_the_token_against_forgery_with_its_hidden_fields():
+    html = render("""{% call kit.form("/a?b&c", {"key": 7}, class="row") %}x{% endcall %}""", csrf="token")
+    assert '<form method="post" action="/a?b&amp;c" class="row">' in html
+    assert re.findall(r'name="(\w+)" value="(\w+)"', html) == [("csrf", "token"), ("key", "7")]
+
+
 def test_field_references_its_hint_and_error_and_keeps_its_value():
     html = render('{{ kit.field("n", "Name", hint="Hint") }}', values={"n": "Ada"}, errors={"n": "Wrong"})
     (described,) = re.findall(r'aria-invalid="true" aria-describedby="([^"]+)"', html)
