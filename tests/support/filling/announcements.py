@@ -41,16 +41,9 @@ async def _new_time_and_place(platform: RemotePlatform) -> None:
 async def _pinned_message(platform: RemotePlatform) -> None:
     """Pin a message on all dates of a series, and create a check-in link for all of them."""
     first = await platform.create_event(CLUB, "choir")
-    body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
-    series = f"/v1/series/{(await platform.api(CLUB, 'POST', '/v1/series', body))['id']}"
-
-    async def has_all_dates() -> bool:
-        dates_to_create = (await platform.api(CLUB, "GET", series))["unmade"]
-        return not dates_to_create
-
-    await platform.until(has_all_dates)
-    for date in (await platform.api(CLUB, "GET", f"{series}/dates"))["items"]:
-        guest = await platform.register_guest(date["event"], "Pina Pinned")
+    _, dates = await platform.repeat_weekly(CLUB, first, 2)
+    for date in dates:
+        guest = await platform.register_guest(date, "Pina Pinned")
     texts = {"en": {"subject": "News", "text": "Bring a cup."}}
     message = {"texts": texts, "pinned": True, "dates": "all", "send": {"when": "now"}}
     await platform.api(CLUB, "POST", f"/v1/events/{first}/messages", message)

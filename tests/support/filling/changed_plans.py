@@ -14,6 +14,9 @@ async def change_plans(platform: RemotePlatform) -> None:
     await _night_tours(platform)
     await _abandoned_match(platform)
     await _postponed_gala(platform)
+    await _abandoned_fair(platform)
+    await _smaller_party(platform)
+    await _cancelled_slot(platform)
 
 
 async def _banquet(platform: RemotePlatform) -> None:
@@ -59,7 +62,7 @@ async def _night_tours(platform: RemotePlatform) -> None:
         CLUB, "PATCH", path, {"programme": [programme_item("entry", "21:30", "seat", count=4)]}
     )
     await platform.api(CLUB, "POST", f"{path}/reschedule", {"starts_at": "2031-06-17T23:00"})
-    await _wait_for_jobs(platform, event)
+    await platform.wait_for_jobs(CLUB, event)
     texts = {"en": {"subject": "Your tour", "text": "Bring a lamp."}}
     await platform.api(CLUB, "POST", f"{path}/messages", {"texts": texts, "to": {"slot": "entry/2"}})
     platform.read_later(CLUB, f"{path}/registrations?slot=entry/2")
@@ -75,7 +78,7 @@ async def _abandoned_match(platform: RemotePlatform) -> None:
     order = (await platform.api(CLUB, "POST", f"{path}/door-sales", sale))["registration"]
     change = {"starts_at": "2031-06-17T09:00", "revalidate_tickets": True, "change_note": "Heavy rain."}
     await platform.api(CLUB, "POST", f"{path}/reschedule", change)
-    await _wait_for_jobs(platform, event)
+    await platform.wait_for_jobs(CLUB, event)
     await platform.api(CLUB, "POST", f"{path}/cancel")
     await platform.post_action(order, "money-returns", {"unused": True}, who=CLUB)
 
@@ -89,6 +92,7 @@ async def _postponed_gala(platform: RemotePlatform) -> None:
         access_codes=[{"code": "FRIENDS", "discount": {"amount_minor": 500, "skips_groups": True}}],
         payment={"at_door": True},
         refund_steps=[{"hours": 48, "percent": 50}],
+        seats_per_registration=2,
     )
     path = f"/v1/events/{event}"
     guest = await platform.register_guest(event, "Posy Postponed")
@@ -98,18 +102,66 @@ async def _postponed_gala(platform: RemotePlatform) -> None:
     token = invitation["url"].rpartition("/")[2]
     await platform.register_guest(event, "Dora Donor", "donation", invitation=token)
     await platform.api(CLUB, "POST", f"{path}/postpone", {"full_refund": False})
-    await _wait_for_jobs(platform, event)
+    await platform.wait_for_jobs(CLUB, event)
     await platform.api(CLUB, "POST", f"{path}/reschedule", {"starts_at": "2031-07-10T09:00"})
-    await _wait_for_jobs(platform, event)
+    await platform.wait_for_jobs(CLUB, event)
+    await platform.post_action(guest["id"], "seats", {"category": "seat"}, who=CLUB)  # gets its own terms
     texts = {"en": {"subject": "Next week", "text": "Bring a hat."}}
     schedule = {"when": "at", "time": "2031-07-03T08:00:00Z"}
     await platform.api(CLUB, "POST", f"{path}/messages", {"texts": texts, "send": schedule})
     await platform.api(CLUB, "POST", f"{path}/postpone", {"change_note": "The roof leaks."})
-    await _wait_for_jobs(platform, event)
+    await platform.wait_for_jobs(CLUB, event)
     platform.record_example("", ref=guest["link"])
 
 
-async def _wait_for_jobs(platform: RemotePlatform, event: str) -> None:
-    for job in (await platform.api(CLUB, "GET", f"/v1/jobs?event={event}"))["items"]:
-        if job["kind"] != "message":  # a scheduled message waits for its time
-            assert (await platform.wait_for_job(CLUB, job))["status"] == "done"
+async def _abandoned_fair(platform: RemotePlatform) -> None:
+    """Keep half of a cancelled donation. Then postpone the event, and cancel it without a new date."""
+    event = await platform.create_event(
+        CLUB,
+        "fair",
+        categories=[{"key": "seat", "price": PRICE}, {"key": "donation", "price": PRICE, "admits": 0}],
+        payment={"at_door": True},
+        refund_steps=[{"hours": 48, "percent": 50}],
+        returning=True,
+        seats_per_registration=2,
+    )
+    donor = await platform.register_guest(event, "Kea Kept", "seat", "donation")
+    await platform.post_action(donor["id"], "payments", {"amount_minor": 2 * PRICE["amount_minor"]}, who=CLUB)
+    await platform.post_action(donor["link"], "cancel")
+    await platform.api(CLUB, "POST", f"/v1/events/{event}/postpone", {})
+    await platform.wait_for_jobs(CLUB, event)
+    await platform.api(CLUB, "POST", f"/v1/events/{event}/cancel")
+
+
+async def _smaller_party(platform: RemotePlatform) -> None:
+    """Limit a ticket type during the sale. Cancel two tickets at once, and move the others to that type."""
+    room = {"key": "room", "capacity": 20}
+    seat, box = ({"key": key, "pools": ["room"]} for key in ("seat", "box"))
+    event = await platform.create_event(
+        CLUB, "revue", pools=[room], categories=[seat, box], seats_per_registration=4
+    )
+    order = await platform.register_guest(event, "Parry Party", *["seat"] * 4)
+    limit = {
+        "pools": [room, {"key": "box", "capacity": 2}],
+        "categories": [seat, box | {"pools": ["room", "box"]}],
+    }
+    await platform.api(CLUB, "PATCH", f"/v1/events/{event}", limit)
+    await platform.post_action(order["id"], "cancel", {"seat": 3, "together": [4]}, who=CLUB)
+    move = {"seat": 1, "category": "box", "whole_category": True}
+    await platform.post_action(order["id"], "move", move, who=CLUB)
+
+
+async def _cancelled_slot(platform: RemotePlatform) -> None:
+    """Move slots past the event's end, leave one slot over, and cancel a booked slot with a note."""
+    event = await platform.create_event(
+        CLUB, "cave", ends_at="2031-06-10T12:00", programme=[programme_item("entry", "10:00", "seat")]
+    )
+    path = f"/v1/events/{event}"
+    guest = await platform.register_guest(event, "Carlo Cave", {"category": "seat", "slot": "entry/1"})
+    corrected = programme_item("entry", "11:45", "seat", closed=[3], surplus=[3])
+    await platform.api(CLUB, "PATCH", path, {"programme": [corrected]})
+    cancellation = {"slots": ["entry/1"], "note": "The cave is flooded."}
+    await platform.api(CLUB, "POST", f"{path}/slots/cancel", cancellation)
+    await platform.wait_for_jobs(CLUB, event)
+    platform.read_later("", f"/r/{guest['link']}", has=["The cave is flooded."])
+    platform.read_later(CLUB, f"{path}/slots/bookings?ended=true")

@@ -51,6 +51,8 @@ class Incident:
     clock: AdjustableClock
     _course: str = ""
     """The id of the four-week course that is cancelled after it has begun."""
+    _paused_course: str = ""
+    """The id of the course that is postponed after its first day."""
     _ball: str = ""
     """The id of the event with an overdue bank transfer."""
     _concert: str = ""
@@ -73,7 +75,10 @@ class Incident:
         form = {"questions": [{"key": "diet", "label": "Diet"}]}
         past = await platform.create_event(MERCHANT, "past", answers_kept_days=1, form=form, **times)
         await platform.register_guest(past, "Pia Past", answers={"diet": "vegan"})
-        self._course = await self._open_course(day)
+        self._course = await self._open_course("course", day)
+        self._paused_course = await self._open_course("tango", day)
+        pupil = await platform.register_guest(self._paused_course, "Pablo Paused", payment="transfer")
+        await platform.post_action(pupil["id"], "payments", {"amount_minor": PRICE_MINOR}, who=MERCHANT)
         # A restore extends reservations. The grace period must outlast that extension, so that the restore
         # gives the overdue order no new deadline.
         grace = {"transfer_grace_days": 2 * limits.HOLD_AFTER_RESTORE_DAYS}
@@ -91,6 +96,8 @@ class Incident:
         # overdue, which creates version 2 of his registration.
         await self._wait_for(f"/v1/events/{self._ball}/registrations", step_s=0, status="held", version=2)
         await self._cancel_begun_course(self._course)
+        await self._api("POST", f"/v1/events/{self._paused_course}/postpone", {"held_days": ["day-1"]})
+        await platform.wait_for_jobs(MERCHANT, self._paused_course)
         self._paused_event = await platform.create_event(MERCHANT, "matinee", **PAID_EVENT)
         self._concert = await platform.create_event(MERCHANT, "concert", **PAID_EVENT)
         await platform.sign_in_new_member(
@@ -139,11 +146,11 @@ class Incident:
         await self._queue_mails()
         self.clock.stop()
 
-    async def _open_course(self, first_day: date) -> str:
+    async def _open_course(self, slug: str, first_day: date) -> str:
         times = {"starts_at": f"{first_day}T10:00", "ends_at": f"{first_day}T12:00"}
         fields = PAID_EVENT | times | {"ends_at": f"{first_day + timedelta(weeks=3)}T12:00"}
         days = times | {"rule": "FREQ=WEEKLY;COUNT=4"}
-        return await self.platform.create_event(MERCHANT, "course", days=days, prorated=True, **fields)
+        return await self.platform.create_event(MERCHANT, slug, days=days, prorated=True, **fields)
 
     async def _cancel_begun_course(self, course: str) -> None:
         """Sell the remaining three days of a course, cancel the course, and refund two days."""

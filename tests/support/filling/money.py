@@ -91,6 +91,9 @@ class Merchant:
         await self._change_unpaid_dates()
         await self._rebook_shared_table()
         await self._invoice_addition()
+        await self._correct_split_vat()
+        await self._invoice_postponed_date()
+        await self._extend_and_withdraw_vouchers()
         self._provider.pay_out("EUR")
         await self._refund_without_balance()
         books = await self._api("POST", "/v1/invoice-books", {"month": self._advance_month})
@@ -298,6 +301,50 @@ class Merchant:
         addition = {"seat": buyer["seats"][0]["number"], "category": "workshop", "slot": "knots/1"}
         await self._platform.post_action(buyer["id"], "addons", addition, who=MERCHANT)
 
+    async def _correct_split_vat(self) -> None:
+        """Sell a ticket that includes food, raise its price, and correct its main rate."""
+        food = {"title": "Food", "amount_minor": 1_500, "tax_percent": 7}
+        dinner = PAID_EVENT["categories"][0] | {"tax_parts": [food]}
+        event = await self._platform.create_event(MERCHANT, "dinner", **PAID_EVENT | {"categories": [dinner]})
+        await self._buy_by_transfer("Silke Split", event=event)
+        for change in ({"price": {"amount_minor": 6_000, "currency": "EUR"}}, {"tax_percent": 16}):
+            dinner |= change
+            await self._api("PATCH", f"/v1/events/{event}", {"categories": [dinner]})
+
+    async def _invoice_postponed_date(self) -> None:
+        """Postpone a date, and invoice both a single order and a booking that includes the date."""
+        _, dates = await self._series("weaving")
+        single = await self._buy_by_transfer("Udo Undated", event=dates[1])
+        booking = await self._book_unpaid(dates[:2], "Ulla Undated")
+        await self._api("POST", f"/v1/events/{dates[1]}/postpone", {})
+        await self._platform.wait_for_jobs(MERCHANT, dates[1])
+        for link in (single["link"], booking):
+            await self._platform.post_action(link, "invoices", {"buyer": COMPANY})
+
+    async def _extend_and_withdraw_vouchers(self) -> None:
+        """Cancel a date for which a voucher was just valid. Withdraw from a gift, and stop the sale."""
+        platform = self._platform
+        series, dates = await self._series("sauna")
+        offer = {"visits": 1, "months": 60, "price": {"amount_minor": PRICE_MINOR, "currency": "EUR"}}
+        sale = (await self._api("POST", f"/v1/series/{series}/cards", offer))["event"]
+        holder, giver = [
+            await self._buy_by_transfer(name, "visits-1", event=sale, answers={"begin": True})
+            for name in ("Eske Extended", "Wilma Withdraws")
+        ]
+        expiry = "2031-06-12T00:00:00Z"
+        await platform.post_action(holder["id"], "card", {"valid_until": expiry}, who=MERCHANT)
+        await platform.post_action(holder["link"], "visits", {"event": dates[0]})
+        await self._api("POST", f"/v1/events/{dates[0]}/cancel")
+
+        async def is_extended() -> bool:
+            voucher = await self._api("GET", f"/v1/registrations/{holder['id']}/visits")
+            return datetime.fromisoformat(voucher["valid_until"]) > datetime.fromisoformat(expiry)
+
+        await platform.until(is_extended)
+        await self._pass_on_last_ticket(giver, "Gerda Gifted")
+        await platform.post_action(giver["link"], "withdraw")
+        await self._api("POST", f"/v1/events/{sale}/close")
+
     async def _book_unpaid(self, dates: list[str], name: str) -> str:
         """Book dates that await one bank transfer, and return the link of the first."""
         booking = {
@@ -320,18 +367,11 @@ class Merchant:
     async def _series(self, slug: str, fields: Json | None = None, **options: Any) -> tuple[str, list[str]]:
         """Create a series of three paid dates, and return its id and theirs."""
         first = await self._platform.create_event(MERCHANT, slug, **PAID_EVENT | (fields or {}))
-        body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=3", "open": True, **options}
-        series = (await self._api("POST", "/v1/series", body))["id"]
+        return await self._platform.repeat_weekly(MERCHANT, first, 3, **options)
 
-        async def has_all_dates() -> bool:
-            return not (await self._api("GET", f"/v1/series/{series}"))["unmade"]
-
-        await self._platform.until(has_all_dates)
-        dates = await self._api("GET", f"/v1/series/{series}/dates")
-        return series, [date["event"] for date in dates["items"]]
-
-    async def _buy_by_transfer(self, name: str, *seats: str) -> Json:
-        buyer = await self._platform.register_guest(self._concert, name, *seats, payment="transfer")
+    async def _buy_by_transfer(self, name: str, *seats: str, event: str = "", **fields: Any) -> Json:
+        event = event or self._concert
+        buyer = await self._platform.register_guest(event, name, *seats, payment="transfer", **fields)
         money = {"amount_minor": len(buyer["seats"]) * PRICE_MINOR, "source": "transfer"}
         await self._platform.post_action(buyer["id"], "payments", money, who=MERCHANT)
         return buyer

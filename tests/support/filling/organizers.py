@@ -34,8 +34,8 @@ async def create_organizers(platform: RemotePlatform) -> list[str]:
         "beta", "beta-owner", name="Bo Beta", email="bo@example.org", role="owner"
     )
     await _keys(platform)
-    await _passkey(owner, platform.public_url)
-    await _linked_account(owner)
+    await add_passkey(owner, platform.public_url)
+    await link_account(owner)
     logo = await platform.api("acme", "POST", "/v1/images", content=picture("#0a7d5a"), **PNG_HEADERS)
     pages = {name: f"https://www.example.org/{name}" for name in ("imprint", "privacy")}
     branding = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
@@ -69,7 +69,7 @@ async def _keys(platform: RemotePlatform) -> None:
     await platform.api("acme", "DELETE", f"/v1/keys/{revoked['key']['id']}")
 
 
-async def _passkey(browser: Browser, url: str) -> None:
+async def add_passkey(browser: Browser, url: str) -> None:
     """Register a passkey on the account page by simulating a WebAuthn authenticator."""
     await browser.open("/console/account")
     credential = await Authenticator(url).create(browser)
@@ -77,7 +77,7 @@ async def _passkey(browser: Browser, url: str) -> None:
     assert "Laptop" in text
 
 
-async def _linked_account(browser: Browser) -> None:
+async def link_account(browser: Browser) -> None:
     """Link the member's account to the fake OpenID provider."""
     await browser.open("/console/account")
     page = await send(browser, {}, "/console/account/openid")

@@ -113,6 +113,18 @@ class RemotePlatform:
             await self.api(who, "POST", f"/v1/events/{event_id}/open")
         return event_id
 
+    async def repeat_weekly(self, who: str, event: str, count: int, **options: Any) -> tuple[str, list[str]]:
+        """Make an event the first date of an open series, and return the ids of the series and its dates."""
+        body = {"event": event, "rule": f"FREQ=WEEKLY;COUNT={count}", "open": True, **options}
+        series = (await self.api(who, "POST", "/v1/series", body))["id"]
+
+        async def has_all_dates() -> bool:
+            return not (await self.api(who, "GET", f"/v1/series/{series}"))["unmade"]
+
+        await self.until(has_all_dates)
+        dates = await self.api(who, "GET", f"/v1/series/{series}/dates")
+        return series, [date["event"] for date in dates["items"]]
+
     async def register_guest(
         self, event: str, name: str, *seats: Any, who: str = "", **fields: Any
     ) -> dict[str, Any]:
@@ -151,6 +163,12 @@ class RemotePlatform:
         await self.until(ended)
         return current
 
+    async def wait_for_jobs(self, who: str, event: str) -> None:
+        """Wait until an event's jobs are done, except messages, which wait for their time."""
+        for job in (await self.api(who, "GET", f"/v1/jobs?event={event}"))["items"]:
+            if job["kind"] != "message":
+                assert (await self.wait_for_job(who, job))["status"] == "done"
+
     @staticmethod
     async def until(condition: Callable[[], Awaitable[bool]]) -> None:
         """Poll until the condition is true."""
@@ -166,6 +184,10 @@ class RemotePlatform:
         """Create a team member, sign them in as the user `who`, and return their browser."""
         created = (await self.api(organizer, "POST", "/v1/members", profile))["member"]
         link = (await self.api(organizer, "POST", f"/v1/members/{created['id']}/links"))["url"]
+        return await self.sign_in(who, link)
+
+    async def sign_in(self, who: str, link: str) -> Browser:
+        """Use a sign-in link as the user `who`, and return their browser."""
         browser = self.browser()
         await browser.open(urlsplit(link).path)
         await send(browser, {})

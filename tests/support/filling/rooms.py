@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from urllib.parse import urlsplit
 
+from tests.support.console.browsing import Browser
 from tests.support.console.forms import form_of
+from tests.support.filling.organizers import add_passkey, link_account
 from tests.support.filling.platform import RemotePlatform, send
 from tests.support.slots import programme_item
 from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER
@@ -29,6 +31,8 @@ async def let_room(platform: RemotePlatform) -> None:
     order = await platform.register_guest(event, "Priya Private", *pair, answers={"news": True})
     await _withdraw_consent(platform, event, order["id"])
     await platform.api(HOST, "PATCH", f"/v1/registrations/{order['id']}", {"metadata": {"crm": "7"}})
+    own_key = {"metadata": {"crm": "7", "team": "Owls"}}
+    await platform.api("", "PATCH", f"/v1/registrations/{order['link']}", own_key)
     later = {"programme": [programme_item("lab", "10:15", "seat", **slots)]}
     await platform.api(HOST, "PATCH", f"/v1/events/{event}", later)
     await _work_as_member(platform, event)
@@ -70,3 +74,19 @@ async def _work_as_member(platform: RemotePlatform, event: str) -> None:
     review = await send(browser, details | {"title": "The cellar"}, f"{path}/settings")
     await send(browser, form_of(review))
     platform.read_later("host", f"{path}/settings/translations?into=de", has=["Das Labor"])
+    await _sponsor_partner(platform, browser)
+
+
+async def _sponsor_partner(platform: RemotePlatform, owner: Browser) -> None:
+    """Sign in with an owner's link. The owner then sponsors the session, and whatever the session adds."""
+    await owner.open("/console/team")
+    page = await send(owner, {"name": "Pat Partner", "email": "partner@example.org", "role": "owner"})
+    link, *_ = re.findall(r"/console/sign-in/[\w.-]+", page)
+    partner = await platform.sign_in("partner", link)
+    await add_passkey(partner, platform.public_url)
+    await link_account(partner)
+    await partner.open("/console/keys/new")
+    await send(partner, {"label": "Website", "write": "1"}, "/console/keys")
+    await partner.open("/console/team")
+    await send(partner, {"name": "Tom Trainee", "email": "trainee@example.org", "role": "viewer"})
+    platform.read_later("partner", "/console/account", has=["Laptop", "Example ID"])

@@ -22,7 +22,7 @@ from veltrix.adapters.sqlite import AccessFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.clocks import ClusterClock
 from veltrix.app.cluster import RunningProcess, run
-from veltrix.app.embedded import embedded
+from veltrix.app.embedded import Platform, embedded
 from veltrix.app.engines import ServiceKind
 from veltrix.config import Config, load
 from veltrix.foundation.web.authentication import new_api_key
@@ -115,15 +115,21 @@ async def clients(**options: Any) -> AsyncIterator[ClientFactory]:
 @asynccontextmanager
 async def served(config: Config, *, decides: bool = True) -> AsyncIterator[ClientFactory]:
     """Serve a platform. If `decides` is false, only the registration service runs."""
-    async with embedded(config, 8080) as platform:
-        service = platform if decides else platform.registration
-        await service.start()
-        transport = httpx.ASGITransport(FirstEventOnly(platform.registration.app))
-        try:
-            async with clients(transport=transport, base_url=URL) as connect:
-                yield connect
-        finally:
-            await service.stop()
+    async with embedded(config, 8080) as platform, started(platform, decides=decides) as connect:
+        yield connect
+
+
+@asynccontextmanager
+async def started(platform: Platform, *, decides: bool = True) -> AsyncIterator[ClientFactory]:
+    """Like `served`, for a caller that needs the platform's parts."""
+    service = platform if decides else platform.registration
+    await service.start()
+    transport = httpx.ASGITransport(FirstEventOnly(platform.registration.app))
+    try:
+        async with clients(transport=transport, base_url=URL) as connect:
+            yield connect
+    finally:
+        await service.stop()
 
 
 @asynccontextmanager

@@ -31,6 +31,7 @@ from tests.support.filling.beacon_draw import finish_beacon_draw, open_beacon_dr
 from tests.support.filling.changed_plans import change_plans
 from tests.support.filling.fill import fill
 from tests.support.filling.guest_lists import change_guest_lists
+from tests.support.filling.hybrid_series import create_hybrid_series
 from tests.support.filling.mail_accounts import MICROSOFT_CUSTOMER, own_mail_accounts
 from tests.support.filling.money import MERCHANT, Merchant
 from tests.support.filling.outside import ExternalServices, external_services
@@ -100,6 +101,7 @@ async def populate(
         await fill(platform)
         await fill_venues(platform)
         await change_plans(platform)
+        await create_hybrid_series(platform)
         await finish_beacon_draw(platform, draw)
         await merchant.sell()
         await merchant.leave_refund_requested()

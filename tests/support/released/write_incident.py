@@ -31,6 +31,7 @@ from tests.support.filling.served import (
     run_in_cluster,
     served,
 )
+from tests.support.filling.update_repairs import leave_damage, wait_for_repairs
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.observability.chat import Chat
@@ -104,10 +105,12 @@ async def _play(
 ) -> RemotePlatform:
     """Run the incident in `directory`, and return the platform client with its users and requests."""
     # Until the restore, mails are only written to files.
-    config = config_of(directory, settings.replace('channel = "smtp"', 'channel = "spool"'))
-    keys = {MERCHANT: await new_key(config, MERCHANT, FULL_SCOPES)}
+    spooling = settings.replace('channel = "smtp"', 'channel = "spool"')
+    keys = {MERCHANT: await new_key(config_of(directory, spooling), MERCHANT, FULL_SCOPES)}
     # The history must end ten minutes ago, because `veltrix backup` and `restore` use the real clock.
     clock.set(clock.now_ms() - HISTORY_MS - 600_000)
+    await leave_damage(directory, spooling, keys, clock)
+    config = config_of(directory, spooling)
     async with served(config) as connect:
         incident = Incident(
             RemotePlatform(
@@ -116,6 +119,7 @@ async def _play(
             provider,
             clock,
         )
+        await wait_for_repairs(incident.platform)
         with patch.object(limits, "READER_PAGE_FACTS", 1):  # so that reactions store a backlog
             await incident.create_history()
     async with served(config) as connect:

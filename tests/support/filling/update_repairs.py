@@ -1,0 +1,85 @@
+"""Creates the damage that release 1.1.0 left, so that a recording has what the update's repairs store."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import patch
+
+from tests.support.filling.money import COMPANY, MERCHANT, PAID_EVENT, SELLER
+from tests.support.filling.platform import RemotePlatform
+from tests.support.filling.served import URL, AdjustableClock, config_of, served, started
+from tests.support.invoices.lost_vat import LOSING_RULES
+from veltrix.adapters.sqlite import SqliteLedger
+from veltrix.app.embedded import embedded
+from veltrix.ops.replay import without_vat_history
+from veltrix.ports.ledger import Changes
+
+PAID_AT_DOOR = PAID_EVENT | {"payment": {"at_door": True}}
+REPAIR_TASKS = {"repaired_vat", "wrong_invoices"}
+
+
+async def leave_damage(directory: Path, settings: str, keys: dict[str, str], clock: AdjustableClock) -> None:
+    """Lose a VAT history, a postponement and an invoice address."""
+    config = config_of(directory, f"{settings}[processing]\nrules_version = {LOSING_RULES}\n")
+    with _losing_vat_histories():
+        async with embedded(config, 8080) as server, started(server) as connect:
+            platform = RemotePlatform(connect, URL, "", clock.later, mails=dict, keys=keys)
+            await platform.api(MERCHANT, "PUT", "/v1/invoice-details", SELLER)
+            buyer = await _sell_before_vat_change(platform)
+            await _cancel_postponed_event(platform)
+            application = await _postpone_with_application(platform)
+            registration = await server.ports.queries.registration(application)
+            await server.registration.features.invoices.keys.destroy_request_key(registration)
+        async with served(config) as connect:
+            platform.reconnect(connect)
+            await platform.post_action(buyer, "invoices", {"buyer": COMPANY}, who=MERCHANT)
+
+
+async def wait_for_repairs(platform: RemotePlatform) -> None:
+    """Wait until a platform with the newest rules has repaired the VAT and the postponement."""
+
+    async def has_tasks() -> bool:
+        tasks = (await platform.api(MERCHANT, "GET", "/v1/tasks"))["tasks"]
+        return {task["kind"] for task in tasks} >= REPAIR_TASKS
+
+    async def has_postponement() -> bool:
+        events = (await platform.api(MERCHANT, "GET", "/v1/events"))["items"]
+        return any(event["status"] == "cancelled" and event.get("undated") for event in events)
+
+    await platform.until(has_tasks)
+    await platform.until(has_postponement)
+
+
+def _losing_vat_histories() -> AbstractContextManager[object]:
+    commit = SqliteLedger.commit
+
+    async def commit_without_histories(ledger: SqliteLedger, changes: Changes) -> None:
+        rows = [replace(row, event=without_vat_history(row.event)) for row in changes.events]
+        await commit(ledger, replace(changes, events=rows))
+
+    return patch.object(SqliteLedger, "commit", commit_without_histories)
+
+
+async def _sell_before_vat_change(platform: RemotePlatform) -> str:
+    """Return an order at 19%, whose event has 7% for later sales."""
+    event = await platform.create_event(MERCHANT, "tasting", **PAID_AT_DOOR)
+    buyer = await platform.register_guest(event, "Vito Vat")
+    change = {"categories": [PAID_EVENT["categories"][0] | {"tax_percent": 7}], "keep_sold_vat": True}
+    await platform.api(MERCHANT, "PATCH", f"/v1/events/{event}", change)
+    return str(buyer["id"])
+
+
+async def _cancel_postponed_event(platform: RemotePlatform) -> None:
+    event = await platform.create_event(MERCHANT, "regatta")
+    for action in ("postpone", "cancel"):
+        await platform.api(MERCHANT, "POST", f"/v1/events/{event}/{action}", {})
+
+
+async def _postpone_with_application(platform: RemotePlatform) -> str:
+    """Return an application that asks for an invoice."""
+    event = await platform.create_event(MERCHANT, "retreat", needs_approval=True, **PAID_AT_DOOR)
+    application = await platform.register_guest(event, "Adda Address", invoice=COMPANY)
+    await platform.api(MERCHANT, "POST", f"/v1/events/{event}/postpone", {})
+    return str(application["id"])
