@@ -29,7 +29,7 @@ from tests.support.domain.partition import (
 )
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.draws import PartitionDraw
-from tests.support.released import rare_decisions, rare_orders, rare_seating
+from tests.support.released import rare_changes, rare_decisions, rare_orders, rare_seating
 from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
@@ -60,6 +60,7 @@ RARE_SCENARIOS: Final = {
     **dict.fromkeys((*rare_orders.SCENARIOS, *rare_seating.SCENARIOS), 12),
     rare_orders.recovered_payments: 14,
     rare_orders.booking_invoices: 14,
+    **dict.fromkeys(rare_changes.SCENARIOS, rare_changes.FIRST_RULES),
 }
 """Each scenario with its first rules version."""
 
@@ -215,6 +216,9 @@ def rare_logs(rules_version: int) -> Iterator[Log]:
         yield with_adoption(_log_of(scenario.__name__.replace("_", " "), partition), rules_version)
     rare_decisions.accounts_of_rules_10(partition := partition_with_rules(10), rules_version)
     yield with_adoption(_log_of("accounts of rules 10", partition), 10)
+    if rules_version >= rare_changes.FIRST_RULES:
+        rare_changes.repairs_of_rules_14(partition := partition_with_rules(14), rules_version)
+        yield with_adoption(_log_of("repairs of rules 14", partition), 14)
     malformed = Partition().envelope(commands.Cancel("x" * (limits.COMMAND_TEXT_MAX_CHARS + 1)))
     repeated = Log("repeated malformed command", 0, ((NOW_MS, encode_command(malformed)),) * 2)
     yield with_adoption(repeated, rules_version)

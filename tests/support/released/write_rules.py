@@ -109,6 +109,16 @@ API_TESTS: Final = (
     "tests/fast/features/series/passes/test_presents.py",
     "tests/fast/features/series/test_moved_holders.py",
     "tests/fast/features/series/test_moves.py",
+    "tests/fast/features/events/test_late_limits.py",
+    "tests/fast/features/events/test_paused_courses.py",
+    "tests/fast/features/events/test_refunds_after_moves.py",
+    "tests/fast/features/invoices/test_postponed_events.py",
+    "tests/fast/features/invoices/test_vat_repair.py",
+    "tests/fast/features/registrations/test_donors.py",
+    "tests/fast/features/registrations/test_whole_groups.py",
+    "tests/fast/features/series/passes/test_breaks.py",
+    "tests/fast/features/series/test_changed_dates.py",
+    "tests/fast/pages/console/tickets/test_slot_corrections.py",
 )
 TESTS: Final = (
     "tests/fast/domain",
