@@ -5,8 +5,14 @@ import re
 import pypdfium2
 
 from tests.support.filling.platform import Question
-from tests.support.released.stored import PREVIOUS_RELEASE, RequestKey, fetch_responses
+from tests.support.released.stored import (
+    PREVIOUS_RELEASE,
+    RequestKey,
+    fetch_responses,
+    unexplained_differences,
+)
 
+COMPARISONS_MAX = 5
 INCLUDED_PATHS = (
     "/v1/events",
     "/v1/registrations",
@@ -31,9 +37,12 @@ async def take_snapshot(connect):
         if request.path.startswith(INCLUDED_PATHS) and not VOLATILE_PATHS.search(request.path)
     ]
     responses = await fetch_responses(connect, PREVIOUS_RELEASE.users("embedded"), requests)
-    for response in responses.values():
+    for request, response in responses.items():
         if isinstance(response, dict):
             response.pop("as_of", None)  # the position in the log, which grows without any request
+            if request.path.endswith("-impact"):  # a preview counts from the time of its request
+                for field in ("postponed_at", "full_refund_until"):
+                    response.get("event", {}).pop(field, None)
     links = [match[1] for request in requests if (match := BY_LINK.fullmatch(request.path))]
     async with connect() as public:
         for link in links:
@@ -46,7 +55,9 @@ async def take_snapshot(connect):
 
 async def stable_snapshot(connect):
     """Take snapshots until two in a row are equal, and return the last."""
-    before = {}
-    while (current := await take_snapshot(connect)) != before:
-        before = current
-    return current
+    current = await take_snapshot(connect)
+    for _ in range(COMPARISONS_MAX):
+        before, current = current, await take_snapshot(connect)
+        if current == before:
+            return current
+    raise AssertionError(f"Responses keep changing:\n{unexplained_differences(before, current)}")
