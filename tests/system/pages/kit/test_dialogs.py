@@ -63,8 +63,7 @@ async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team_p
     await tab.click("Go back")
     await tab.until("!document.querySelector('dialog')")
     assert await tab.run(FOCUSED_NAME) == "More: Grace Hopper"
-    await tab.click("Grace Hopper")  # the row
-    await tab.until("document.querySelector('dialog[open]')")
+    await tab.open_dialog("Grace Hopper")  # the row
     await tab.follow("Save")
     assert await tab.run("document.querySelector('.toast').innerText") == "Saved."
     assert await tab.run("location.pathname + location.search") == "/console/team"
