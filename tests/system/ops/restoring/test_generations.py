@@ -101,6 +101,7 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         url = f"http://127.0.0.1:{port}"
         async with original.organizer(sale.key) as organizer:
             (await organizer.post("/v1/endpoints", json={"url": url})).raise_for_status()
+        await original.wait_until_replicated()
         await original.stop()
         assert (await original.run("restore", "--replica", "--trial"))[0] == 2
         connections.clear()
