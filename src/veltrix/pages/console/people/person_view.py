@@ -169,7 +169,9 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
 
 def _guest_erasures(visitor: Visitor, order: Order) -> Iterator[Action]:
     """Yield an erasure for each attendee with their own address, whose data outlives the buyer's erasure."""
-    for email, guest in order.guests.items() if visitor.api.may(Scope.WRITE) else ():
+    if not visitor.api.may(Scope.WRITE):
+        return
+    for email, guest in order.guests.items():
         post = {"action": "erase_guest", "guest": email}
         yield Action(visitor.text["person"]["erase"], post=post, icon="trash", hint=guest.name, danger=True)
 
