@@ -34,7 +34,7 @@ Organizer = Annotated[str, typer.Option(metavar="NAME", help="Organizer that the
 @app.command("invite")
 def invite(
     organizer: Organizer,
-    role: Annotated[Role, typer.Option(help="What the member may do.")] = Role.OWNER,
+    role: Annotated[Role | None, typer.Option(help="What the member may do (new members: owner).")] = None,
     name: Annotated[str, typer.Option(metavar="TEXT", help="Name that the team sees.")] = "",
     email: Annotated[str, typer.Option(metavar="ADDRESS", help="E-mail address.")] = "",
     file: ConfigFile = None,
@@ -43,7 +43,7 @@ def invite(
 ) -> None:
     """Add a member and print a link that signs them in. It works once, for 15 minutes.
 
-    A member with this address gets another link, and this role.
+    A member with this address gets another link. Their role changes only with `--role`.
     """
     check_organizer(organizer)
     config = platform_config(file, data)
@@ -56,19 +56,20 @@ def invite(
     except InvalidAddress as error:
         raise typer.BadParameter(f"{email!r} is not a valid e-mail address", param_hint="--email") from error
 
-    async def add(sign_ins: SignIns) -> str:
+    async def add(sign_ins: SignIns) -> tuple[Role, str]:
         # Members are looked up by a keyed hash of their address, which `sign_ins.address` computes.
         memberships = await sign_ins.members.by_address(sign_ins.address_hash(address)) if address else []
         existing = next((candidate for candidate in memberships if candidate.organizer == organizer), None)
         if existing is None:
-            member = sign_ins.new_member(organizer, role, Profile(name.strip(), address))
+            member = sign_ins.new_member(organizer, role or Role.OWNER, Profile(name.strip(), address))
         else:
-            member = replace(existing, role=role)
+            member = replace(existing, role=role or existing.role)
         await sign_ins.members.save(member)
-        return await sign_ins.create_link(member.id)
+        return member.role, await sign_ins.create_link(member.id)
 
     public_url, _ = platform_urls(config)
-    url = f"{public_url}/console/sign-in/{with_sign_ins(config, add)}"
+    role, token = with_sign_ins(config, add)
+    url = f"{public_url}/console/sign-in/{token}"
 
     if as_json:
         print_json({"organizer": organizer, "role": role.value, "url": url})

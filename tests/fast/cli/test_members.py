@@ -32,3 +32,16 @@ def test_inviting_an_address_again_gives_a_new_link_to_the_same_member(run_in_pr
     removed = run_in_process("member", "remove", team[0]["id"], *data)
     assert removed.returncode == 0
     assert run_in_process("member", "remove", team[0]["id"], *data).returncode == 1
+
+
+def test_without_a_role_a_member_keeps_theirs_and_a_new_member_is_an_owner(run_in_process, tmp_path):
+    common = ("--organizer", "acme", "--data", str(tmp_path / "data"), "--json")
+
+    def invite(email, *options):
+        result = run_in_process("member", "invite", "--email", email, *options, *common)
+        return json.loads(result.stdout)["role"]
+
+    assert invite("ada@example.org", "--role", "viewer") == invite("ada@example.org") == "viewer"
+    assert invite("bo@example.org") == "owner"
+    team = json.loads(run_in_process("member", "list", *common).stdout)
+    assert [member["role"] for member in team] == ["viewer", "owner"]
