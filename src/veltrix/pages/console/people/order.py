@@ -74,7 +74,12 @@ class Order:
 
     @property
     def can_change(self) -> bool:
-        return self.is_active and self.event.status != "cancelled"
+        return self.can_cancel and self.view.contact is not None
+
+    @property
+    def can_cancel(self) -> bool:
+        """Unlike other changes, a cancellation needs no personal data."""
+        return self.registration.status in ACTIVE and self.event.status != "cancelled"
 
     @property
     def tickets(self) -> list[SeatOut]:

@@ -192,7 +192,7 @@ async def _confirmation(
         return await _erasure_confirmation(visitor, order, fields, queries, person)
     amount = _amount(visitor, order, fields)
     confirmation_name = _confirmation_name(order, fields, amount)
-    if contact is None or confirmation_name is None:
+    if confirmation_name is None:
         return None
     minor = {"cancel": balance.paid_minor, "enough": balance.due_minor}.get(action, amount) if balance else 0
     money = visitor.fmt.money(abs(minor), balance.currency) if balance and isinstance(minor, int) else ""
@@ -225,14 +225,15 @@ async def _confirmation(
         and ticket.status != "cancelled"
         and fields.get("seat", "") in ("", str(ticket.number), str(ticket.part_of))
     }
-    recipient_count = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (contact.email, *guest_emails)))))
+    name, email = (contact.name, contact.email) if contact else (visitor.text["people"]["erased"], None)
+    recipient_count = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (email, *guest_emails)))))
     return ask_confirmation(
         visitor,
         order.event,
         fields,
         confirmation_name,
         recipient_count,
-        who=(action in ("return", "return_all") and _givers(order)) or contact.name,
+        who=(action in ("return", "return_all") and _givers(order)) or name,
         money=money,
         choice=choice,
         note=note,

@@ -154,16 +154,15 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         yield Action(
             words["address"], order.dialog("address", order=former_holder.order), icon="edit", hint=hint
         )
-    # The remaining actions do not apply once the personal data has been erased.
-    if order.view.contact is None:
-        return
-    if status_of(order.event, registration) == "confirmed":
+    has_personal_data = order.view.contact is not None
+    if has_personal_data and status_of(order.event, registration) == "confirmed":
         href = f"/console/events/{order.event.id}/print?registrations={registration.id}"
         yield Action(visitor.text["print"]["badge"], href, dialog=False, icon="print")
-    yield Action(words["data"], f"{order.path}/data", dialog=False, icon="shield")
-    if may_change:
+    if has_personal_data:
+        yield Action(words["data"], f"{order.path}/data", dialog=False, icon="shield")
+    if may_write and order.can_cancel:
         yield Action(words["cancel"], post={"action": "cancel"}, icon="close", danger=True)
-    if may_write:
+    if has_personal_data and may_write:
         yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
 
 

@@ -11,6 +11,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.payments.shop import eventually
 from tests.support.platform import order_body
+from tests.support.rescheduling import open_event_client, settle
 from tests.support.series.bookings import book, booking_body
 from tests.support.series.courses import create_course_series
 
@@ -69,3 +70,17 @@ async def test_buyer_and_guest_with_own_address_are_erased_separately(names):
             await eventually(shows_only_remaining_addresses)
             await owner.send(fields, url)  # an outdated page erases nobody else
             assert owner.page.status_code == 404
+
+
+async def test_order_of_an_erased_person_is_cancelled_after_a_confirmation():
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform)
+        order = await event.buy()
+        await event.call("POST", "/erasures", email="ada@example.org")
+        await settle()
+        owner, path = await sign_in(), f"{event.console}/people/{order['id']}"
+        page = await owner.open(path)
+        assert "Cancel order" in page and "Erase personal data" not in page
+        await owner.send({"action": "cancel"}, path)
+        assert "Erased person" in owner.confirmation
+        assert (await event.read(order))["status"] == "cancelled"
