@@ -1,5 +1,7 @@
 """A donor is no guest, and a donation is no fee."""
 
+import email
+
 import pytest
 
 from tests.support.console.browsing import running_console
@@ -155,6 +157,29 @@ async def test_the_mail_of_a_cancelled_order_tells_the_fee_from_the_donation():
         order = await buy(event, TICKET, GIFT)
         sent = await mails_after(harness, event.cancel_as_attendee(order))
         assert "Fee: €20" in sent["ada"] and "Donation: €12.50" in sent["ada"]
+
+
+@pytest.mark.parametrize(
+    ("items", "methods"), [((TICKET, GIFT), ["CANCEL"]), ((TICKET, TICKET, GIFT), []), ((GIFT, GIFT), [])]
+)
+async def test_returning_the_last_ticket_removes_the_event_from_a_donors_calendar(items, methods):
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        order = await buy(event, *items)
+        assert set(await mails_after(harness, event.cancel_as_attendee(order, seat=1))) == {"ada"}
+        *_, mail = harness.mailbox.sent.values()
+        parts = email.message_from_bytes(mail.content).walk()
+        calendars = [part for part in parts if part.get_content_type() == "text/calendar"]
+        assert [calendar.get_param("method") for calendar in calendars] == methods
+
+
+async def test_a_move_asks_only_guests_to_free_their_seat():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await buy(event, TICKET)
+        await buy(event, GIFT, name="Bob")
+        sent = await mails_after(harness, event.call("POST", "/reschedule", starts_at="2032-10-04T19:00"))
+        assert "Can’t come?" in sent["ada"] and "Can’t come?" not in sent["bob"]
 
 
 async def test_the_organizer_keeps_a_donation_as_a_donation_and_can_still_refund_it():

@@ -186,6 +186,8 @@ class Variant(NamedTuple):
     was_application: bool = False
     """Whether the expired order was an approved application."""
     is_donation: bool = False
+    has_lost_last_ticket: bool = False
+    """Whether the cancellation that causes the mail has left only donations in the order."""
     keeps_donation: bool = False
     """Whether the organizer has decided to keep a donation, and no fee."""
     suspicious: bool = False
@@ -693,8 +695,9 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
         and "seats" not in custom.used_personal_variables
     ):
         layout = replace(layout, seats=False)  # also omits the QR code images
-    if variant.is_donation:  # a donation admits nobody, so it has no calendar file or QR code
-        layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)
+    if variant.is_donation:  # a donation admits nobody, so it has no calendar entry or QR code
+        method = CANCEL if variant.has_lost_last_ticket else None
+        layout = replace(layout, method=method, codes=False, tickets=layout.tickets or layout.codes)
     return layout
 
 

@@ -388,7 +388,7 @@ def _variant(
     variant = Variant(
         kind, registration.status, is_attendee, locale, today_ms, is_donation=registration.is_donation
     )
-    variant = _with_changed_items(variant, data.fact)
+    variant = _with_changed_items(variant, data.fact, registration)
     if kind is NoticeKind.INVOICE:
         variant = _with_documents(variant, data, files)
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
@@ -440,9 +440,12 @@ def _variant(
     return with_day(variant, data) if data.event.spec.days else variant
 
 
-def _with_changed_items(variant: Variant, fact: Fact) -> Variant:
+def _with_changed_items(variant: Variant, fact: Fact, order: Registration) -> Variant:
     if variant.kind is NoticeKind.MONEY_KEPT:
         return variant._replace(keeps_donation={entry.to_pot for entry in fact.entries} == {Pot.PRICE})
+    if variant.kind is NoticeKind.SEAT_CANCELLED and variant.is_donation:
+        has_lost_ticket = any(map(fact.is_about, order.tickets(with_ended=True)))
+        variant = variant._replace(has_lost_last_ticket=has_lost_ticket)
     return variant._replace(changes_several=True) if fact.together else variant
 
 
