@@ -107,6 +107,19 @@ async def test_a_cancelled_slot_ends_an_unpaid_donation_and_leads_to_the_dates_o
         assert page.is_success and "11 Oct" in words(page.text)
 
 
+@pytest.mark.parametrize(("days", "heading"), [([], "Please choose a time."), (None, "You’re going")])
+async def test_an_order_asks_for_a_new_time_if_its_only_appointment_is_cancelled(days, heading):
+    categories = [{"key": "std", "days": days}, {"key": "talk", "addon_to": ["std"]}]
+    programme = [programme_item("room", "19:00", "talk")]
+    async with running_platform() as platform:
+        event = await open_event_client(platform, {"categories": categories, "programme": programme})
+        order = await event.order(seats=[TICKET | {"timed_addons": [{"category": "talk", "slot": "room/1"}]}])
+        assert "You’re going" in (await platform.public.get(f"/r/{order['link']}")).text
+        await event.call("POST", "/slots/cancel", slots=["room/1"])
+        await settle()
+        assert heading in words((await platform.public.get(f"/r/{order['link']}")).text)
+
+
 async def test_waiting_people_get_one_mail_with_the_note_of_their_own_slot():
     tour = programme_item("tour", "19:00", "meal", capacity=1)
     async with event_with_mail(**GALA | {"programme": [tour], "waitlist": {"size": 9}}) as harness:

@@ -35,7 +35,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.passes import is_late_cancellation, visit_returns_until_ms
 from veltrix.domain.rules.test_mode import accepts_test_money
 from veltrix.domain.rules.transfers import may_transfer
-from veltrix.domain.slots.schedule import sorted_by_slot
+from veltrix.domain.slots.schedule import sorted_by_slot, stranded_tickets
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.formats.encoding.encryption import Person, PersonalData
@@ -538,6 +538,8 @@ class RegistrationViewBuilder:
             return status, text[key], ""
         if has_won(registration, event):
             heading = texts(self._language, "pages")["entry"]["won"]
+        if status is RegistrationStatus.CONFIRMED and self._needs_new_slot():
+            heading = texts(self._language, "pages")["slots"]["choose_time"]
         if registration.is_application:
             return self._application_status(heading)
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.has_ended(self._now_ms)
@@ -562,6 +564,11 @@ class RegistrationViewBuilder:
             return status, text["status_passed_on"], ""
         lead = text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
         return status, heading, text["lead_suspicious"] if self._is_released_as_suspicious() else lead
+
+    def _needs_new_slot(self) -> bool:
+        """Whether the reader can replace a cancelled slot, without which their ticket is not valid."""
+        may_choose = self._can_change and self._only_ticket is None
+        return may_choose and bool(stranded_tickets(self._event.spec, self._registration))
 
     def _is_released_as_suspicious(self) -> bool:
         payment = self._registration.payment
