@@ -27,7 +27,7 @@ from veltrix.domain.decider import NEWEST_RULES, RULES
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.formats.encoding.wire import decode_command
 
-NEWEST_RELEASED_RULES = 14
+NEWEST_RELEASED_RULES = 15
 RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)
 
 
