@@ -225,6 +225,8 @@ class MemberProcess:
         self.process = subprocess.Popen(
             [sys.executable, etcd_member.__file__, *arguments], stdout=subprocess.PIPE, text=True
         )
+        self.terms: dict[str, str] = {}
+        """The term of each resource that the process owns, according to the lines read so far."""
 
     async def read_changes(self, wanted_kind: str, count: int) -> list[tuple[str, str]]:
         """Return the resource and term of the next `count` output lines of one kind."""
@@ -235,6 +237,10 @@ class MemberProcess:
                 line = await asyncio.to_thread(self.process.stdout.readline)
                 assert line, "the member process exited"
                 kind, resource, term = json.loads(line)
+                if kind == "owns":
+                    self.terms[resource] = term
+                elif kind == "lost":
+                    del self.terms[resource]
                 if kind == wanted_kind:
                     changes.append((resource, term))
         return changes
@@ -271,7 +277,9 @@ async def test_owner_paused_past_its_lease_loses_its_grants_and_rejoins(
         member_process.process.send_signal(signal.SIGCONT)
         lost_terms = dict(await member_process.read_changes("lost", 4))
         assert lost_terms == original_terms
-        regained_terms = dict(await member_process.read_changes("owns", 2))
+        regained_terms = member_process.terms
+        while len(regained_terms) < 2:  # on a busy machine, the process can lose a regained grant again
+            await member_process.read_changes("owns", 1)
         await member.wait_for_grants(2)
         assert not set(regained_terms) & set(member.grants)
         assert not set(regained_terms.values()) & set(original_terms.values())
