@@ -22,7 +22,7 @@ from veltrix.lab.invariants.money import check_money
 class FactRecorder:
     """The facts and recorded payments of an event whose ticket costs 100 minor units by bank transfer."""
 
-    def __init__(self, rules: int = MONEY_SOURCES) -> None:
+    def __init__(self, rules: int = MONEY_SOURCES, **settings: Any) -> None:
         self.partition = partition_with_rules(rules)
         adopted = Fact(FactKind.RULES_ADOPTED, "", "", rules_version=rules)
         self.facts = [
@@ -31,7 +31,7 @@ class FactRecorder:
         # The amount of each payment, keyed by the log offset of its command.
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14))
-        spec = event_spec(categories=(make_ticket_type("std", price_minor=100),), payment=terms)
+        spec = event_spec(categories=(make_ticket_type("std", price_minor=100),), payment=terms, **settings)
         self.event = self.decide(commands.CreateEvent(spec, "key")).event
         self.decide(commands.OpenEvent())
 

@@ -215,7 +215,9 @@ def _check_transfer_owners(decision: list[Fact]) -> Iterator[str]:
             continue
         if fact.seat is None or before.status not in SEATED or fact.person == before.person:
             continue
-        kept = any(ticket.active and ticket.number == fact.seat for ticket in after.seats)
+        kept = next((ticket for ticket in after.active_tickets() if ticket.number == fact.seat), None)
+        if kept and kept.person == fact.person and len(after.party_of(kept)) > 1:
+            continue  # a group stays in one registration, so only the ticket's attendee changes
         if kept or received_id(after.id, fact.seat) not in received:
             owner = "its giver" if kept else "nobody"
             yield f"ticket {fact.seat} of {after.id} was passed on, and {owner} has it"

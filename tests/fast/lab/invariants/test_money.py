@@ -11,10 +11,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload
+from tests.support.domain.partition import dummy_payload, event_spec
 from tests.support.invariants.books import FactRecorder
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.invariants.money import check_cancelled_events
@@ -58,6 +59,16 @@ def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(recor
     assert "was passed on, and nobody has it" in recorder.violations()
     violations = recorder.violations(lambda fact: replace(fact, registration=anna))
     assert "was passed on, and its giver has it" in violations
+
+
+def test_transferred_ticket_of_a_private_group_must_only_change_its_attendee():
+    room = SlotRow("vault", 30, 2, 6, ("std",), exclusive=True, min_people=2)
+    recorder = FactRecorder(NEWEST_RULES, programme=(ProgrammeItem("19:00", event_spec().title, slots=room),))
+    request = commands.Register("anna", dummy_payload("cmd_1"), ("std",) * 2, 1, slots=("vault/1",) * 2)
+    anna = recorder.decide(request).registration
+    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_2"), anna.seats[1].number))
+    assert recorder.violations() == ""
+    assert "its giver has it" in recorder.violations(lambda fact: replace(fact, registration=anna))
 
 
 def test_charge_for_a_cancelled_event_is_reported_until_settled():
