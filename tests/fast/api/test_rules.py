@@ -233,3 +233,11 @@ async def test_the_schema_of_a_bulk_action_requires_a_percentage_only_for_a_part
     assert not jsonschema_rs.is_valid(schema, {"action": "return_part"})
     assert jsonschema_rs.is_valid(schema, {"action": "return_part", "percent": 50})
     assert jsonschema_rs.is_valid(schema, {"action": "cancel"})
+
+
+async def test_the_schema_of_a_cancellation_requires_a_ticket_only_with_further_tickets():
+    async with running_platform() as platform:
+        schema = platform.service.description["components"]["schemas"]["CancelBody"]
+    assert not jsonschema_rs.is_valid(schema, {"together": [2]})
+    assert jsonschema_rs.is_valid(schema, {"seat": 1, "together": [2]})
+    assert jsonschema_rs.is_valid(schema, {"together": []})

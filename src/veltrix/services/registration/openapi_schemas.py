@@ -81,6 +81,10 @@ def _requires(*fields: str, **constraints: Any) -> Schema:
 _POOLS_OR_HALL: Final = {"if": _requires("hall", type="string", minLength=1), "else": _requires("pools")}
 _CONDITIONS: Final[dict[str, Schema]] = {
     "ActionBody": {"if": _requires("action", const="return_part"), "then": _requires("percent")},
+    "CancelBody": {
+        "if": _requires("together", type="array", items={}, minItems=1),
+        "then": _requires("seat"),
+    },
     "CheckInBody": {"if": _requires("ticket"), "else": _requires("seat", "holder")},
     "EraseBody": {"if": _requires("registration", minLength=1), "else": _requires("email")},
     "EventIn": {
