@@ -271,7 +271,8 @@ class Model:
         joins_late = self._sale.event.get("prorated") and not (
             was_already_booked or self._is_freely_priced(item) or Rule.PAYS_FOR_PAST_DAYS in self._differences
         )
-        days = charged = self._days(item)
+        # The pages show a type's price before a slot is chosen, so the type's days count, not the slot's.
+        days = charged = self._days(without(item, "slot"))
         if joins_late or Rule.DEDUCTS_REFUNDED_DAYS in self._differences:
             charged = [day for day in charged if not self._is_cancelled(day)]
         if joins_late:
