@@ -1033,6 +1033,7 @@ EARLY_FAILOVER_SILENCE_MIN_S: Final = 1.5  # Patroni needs a second to publish a
 EARLY_FAILOVER_SILENCE_MAX_S: Final = 15.0
 EARLY_FAILOVER_COOLDOWN_S: Final = 600.0
 EARLY_FAILOVER_SUSPENDED_MAX_S: Final = 1_800.0  # until it is reported as a problem
+PLANNED_STOP_ANNOUNCEMENT_S: Final = 1.0  # how long a stopping primary waits for etcd
 WATCHER_HEARTBEAT_S: Final = 0.25
 WATCHER_READ_INTERVAL_S: Final = 1.0
 WATCHER_POLL_S: Final = 0.1

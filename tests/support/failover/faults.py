@@ -15,6 +15,7 @@ from tests.support.failover.writers import DATABASE_ERRORS
 from veltrix.app.failover.keys import PREFIX
 from veltrix.app.failover.node import LocalNode
 from veltrix.app.failover.watcher import Watcher
+from veltrix.domain import limits
 from veltrix.lab.rehearsal.faults import FaultContext, _move_etcd, _move_leader_to_host
 from veltrix.ops.setup.cluster_files import early_failover
 from veltrix.ops.setup.cluster_files.postgres import shared_settings
@@ -267,6 +268,16 @@ async def planned_stop(bed: Testbed):
     await asyncio.to_thread(bed.cluster.stop, [bed.primary])
 
 
+async def slow_planned_stop(bed: Testbed):
+    """Patroni stalls after its server has stopped, before it deletes the leader key."""
+    bed.signal_patroni(bed.primary, signal.SIGTERM)
+    while bed.cluster.postmaster(bed.primary):  # noqa: ASYNC110 - no event reports the server's exit
+        await asyncio.sleep(0.005)
+    bed.signal_patroni(bed.primary, signal.SIGSTOP)
+    await asyncio.sleep(3 * limits.EARLY_FAILOVER_SILENCE_S)
+    await planned_stop(bed)
+
+
 async def paused(bed: Testbed):
     await bed.patronictl("pause", "--wait")
     await freeze(bed)
@@ -342,6 +353,7 @@ LEFT_TO_PATRONI = (
     switchover,
     planned_restart,
     planned_stop,
+    slow_planned_stop,
     paused,
     failsafe_mode,
     during_update,

@@ -35,5 +35,8 @@ def add_files(files: Files, generator: Generator, node: Node, python: Path, sile
     files[CONFIGURATION] = json.dumps(settings, indent=2) + "\n"
     for name in (LAUNCHER, HOOK):
         files[name] = TEMPLATES.get_template(f"early-failover/{name}.j2").render(
-            keys=keys, directory=str(generator.state_directory(node)), timeout_s=limits.FENCE_HOOK_TIMEOUT_S
+            keys=keys,
+            directory=str(generator.state_directory(node)),
+            timeout_s=limits.FENCE_HOOK_TIMEOUT_S,
+            announcement_s=limits.PLANNED_STOP_ANNOUNCEMENT_S,
         )

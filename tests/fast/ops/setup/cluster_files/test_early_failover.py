@@ -1,15 +1,25 @@
-"""Tests how the generated launcher changes Patroni's requests to etcd."""
+"""Tests how the generated launcher changes Patroni's requests to etcd, and its shutdown."""
 
 from base64 import b64encode
+from threading import Event
+from unittest.mock import Mock
+
+import pytest
 
 from veltrix.app.failover import keys
 from veltrix.ops.setup.cluster_files.generator import TEMPLATES
 
 
+def launcher_with(**patroni):
+    """Return the launcher's functions, with doubles for the names that it takes from Patroni."""
+    launcher = {"__name__": "launcher", **patroni}
+    template = TEMPLATES.get_template("early-failover/run_patroni.py.j2")
+    exec(template.render(keys=keys, announcement_s=0), launcher)
+    return launcher
+
+
 def sent(method, fields):
-    launcher = {"__name__": "launcher", "call": lambda _client, _method, fields, _retry: fields}
-    source = TEMPLATES.get_template("early-failover/run_patroni.py.j2").render(keys=keys)
-    exec(source, launcher)
+    launcher = launcher_with(call=lambda _client, _method, fields, _retry: fields)
     return launcher["call_strictly"](None, method, fields)
 
 
@@ -33,3 +43,13 @@ def test_deposed_node_can_neither_renew_nor_create_the_leader_key():
 
 def test_other_transactions_are_unchanged():
     assert sent("/kv/txn", writing(keys.SYNC)) == writing(keys.SYNC)
+
+
+@pytest.mark.parametrize(("is_leader", "is_paused"), [(True, False), (True, True), (False, False)])
+def test_only_a_primary_that_stops_its_server_announces_that_and_does_not_wait_for_etcd(is_leader, is_paused):
+    has_stopped = Event()
+    ha = Mock(is_leader=lambda: is_leader, is_paused=lambda: is_paused, touch_member=has_stopped.wait)
+    launcher = launcher_with(shut_down=lambda _ha: has_stopped.set(), PostgresqlState=Mock())
+    launcher["announce_and_shut_down"](ha)
+    assert has_stopped.is_set()
+    assert ha.state_handler.set_state.called == (is_leader and not is_paused)
