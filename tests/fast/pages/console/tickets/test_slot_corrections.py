@@ -142,6 +142,7 @@ async def test_any_correction_opens_exactly_the_typed_times_and_keeps_the_bookin
             random, event = Random(seed), await open_event_client(platform, DAY, slug=f"day-{seed}")
             await save(member, event, "new", **ROOM, times="10-14")
             await event.order("Ada", [TICKET | {"slot": f"lab/{random.randint(1, 4)}"}])
+            chosen, span = (9, 18), (10, 14)
             for _ in range(5):
                 before = await open_slots(event)
                 hours = sorted(random.sample(range(7, 21), random.randint(1, 6)))
@@ -153,7 +154,10 @@ async def test_any_correction_opens_exactly_the_typed_times_and_keeps_the_bookin
                     assert after == before and len(hours) < len(before), (seed, hours)
                 else:
                     assert list(after) == [f"04T{hour:02}:00" for hour in hours], f"{seed}: {words(page)}"
-                    assert (await event.call("GET"))["ends_at"][11:13] == str(max(18, hours[-1] + 1))
+                    consisted_of_slots, span = span == chosen, (hours[0], hours[-1] + 1)
+                    chosen, saved = span if consisted_of_slots else chosen, await event.call("GET")
+                    period = [int(saved[field][11:13]) for field in ("starts_at", "ends_at")]
+                    assert period == [min(chosen[0], span[0]), max(chosen[1], span[1])], (seed, hours)
 
 
 async def test_a_booked_slot_is_cancelled_with_a_note_stays_visible_and_can_be_reopened():
