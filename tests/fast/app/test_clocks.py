@@ -11,7 +11,7 @@ import logging
 import time
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.adapters.memory import MemoryLog
@@ -22,6 +22,7 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.log import Record
 
 DAY_S = 24 * 3600
+TOLERANCE_S = 5
 small_offsets = st.integers(-2, 2)
 
 
@@ -31,8 +32,12 @@ def test_one_wrong_clock_is_outvoted(right: list[int], wrong: int, position: int
 
 
 @given(st.lists(small_offsets, min_size=2, max_size=8), st.integers(-(10**9), 10**9))
+@example([0, 0], TOLERANCE_S)
+@example([0, 1], TOLERANCE_S)
 def test_agreeing_processes_outvote_wrong_database_clock(others: list[int], ahead_s: int):
-    assert abs(majority_offset([ahead_s + offset for offset in others]) - ahead_s) <= 4
+    offsets = [ahead_s + offset for offset in others]
+    is_wrong = max(map(abs, offsets)) > TOLERANCE_S
+    assert majority_offset(offsets) in (offsets if is_wrong else [0])
 
 
 def test_single_process_follows_database_clock():
