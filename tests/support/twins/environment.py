@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections import Counter, deque
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -17,14 +17,16 @@ from veltrix.adapters.master_key import create_master_key
 
 _TURN_S = 1e-8
 """So short that the number of turns does not change the time in an id."""
+_NEVER_S = 1e10
 
 
 class TwinLoop(StoryLoop):
-    """A virtual loop whose time stands still while a real database works."""
+    """A virtual loop in which the speed of a real database changes neither the time nor any order."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.awaits_database: Callable[[], bool] = lambda: False
+        self._waiting_calls = deque[asyncio.Future[None]]()
+        self._awaits_database = False
         self._review = asyncio.Event()
 
     def review_tasks(self) -> None:
@@ -35,10 +37,25 @@ class TwinLoop(StoryLoop):
     async def wait_for_review(self, _seconds: float) -> None:
         await self._review.wait()
 
+    @asynccontextmanager
+    async def database_call(self) -> AsyncIterator[None]:
+        """Wait until nothing else is ready to run, and then stop the time until the call has ended."""
+        self._waiting_calls.append(self.create_future())
+        async with asyncio.timeout(_NEVER_S):  # a loop without any timer would not call `_skip_wait`
+            await self._waiting_calls[-1]
+        self._awaits_database = True
+        try:
+            yield
+        finally:
+            self._awaits_database = False
+
     def _skip_wait(self, seconds: float) -> bool:
-        if self.awaits_database():
+        if self._awaits_database:
             return False
-        self.skip(seconds + _TURN_S)
+        if not (seconds and self._waiting_calls):
+            self.skip(seconds + _TURN_S)
+        elif not (call := self._waiting_calls.popleft()).cancelled():
+            call.set_result(None)
         return True
 
     def skip_to_multiple(self, interval_s: float) -> None:

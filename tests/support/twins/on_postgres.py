@@ -23,6 +23,19 @@ from veltrix.adapters.system import SystemClock
 from veltrix.app.embedded import _Stores
 
 
+class _SerialPostgres(Postgres):
+    """Runs one call at a time, so that concurrent work always ends in the same order."""
+
+    async def _run_into_future(self, future, work, *, writing) -> None:
+        async with asyncio.get_running_loop().database_call():
+            await super()._run_into_future(future, work, writing=writing)
+
+    @asynccontextmanager
+    async def snapshot(self):
+        async with asyncio.get_running_loop().database_call(), super().snapshot() as link:
+            yield link
+
+
 async def _virtual_now_ms(_store) -> int:
     return SystemClock().now_ms()
 
@@ -30,12 +43,11 @@ async def _virtual_now_ms(_store) -> int:
 @asynccontextmanager
 async def on_postgres(server: PostgresServer, directory: Path) -> AsyncIterator[None]:
     """Each start gets new adapters, on the same connections."""
-    loop = asyncio.get_running_loop()
-    loop.awaits_database = lambda: True
-    for database in (PLATFORM, VAULT):
-        await empty_tables(server, directory, database)
-    platform, vault = [await Postgres.open(settings_of(server, OWNER, name)) for name in (PLATFORM, VAULT)]
-    loop.awaits_database = lambda: bool(platform._tasks or vault._tasks)
+    databases = PLATFORM, VAULT
+    async with asyncio.get_running_loop().database_call():
+        for name in databases:
+            await empty_tables(server, directory, name)
+    platform, vault = [await _SerialPostgres.open(settings_of(server, OWNER, name)) for name in databases]
     open_sqlite, prepare_sqlite_vault = _Stores.open, _Stores.prepare_vault
 
     async def open_stores(stack, config, clock) -> _Stores:
