@@ -140,9 +140,11 @@ test-extended: engines ## run the other tests of continuous integration, in abou
 CONTAINER_TESTS := $(patsubst %,tests/system/%.py,cluster/test_three_hosts cluster/test_absent_hosts \
 	cluster/test_deployment cluster/test_deployed_failover cluster/test_routine_work deploy/test_containers \
 	deploy/test_kubernetes)
+SATURATION_TEST := 'tests/system/cluster/test_early_failover.py::test_harmless_fault_causes_no_failover[saturated]'
 test-full: tools ## run all tests, slow ones too, with every planted bug and fault and more examples (several hours)
-	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full $(addprefix --ignore ,$(CONTAINER_TESTS))
-	$(PYTEST) $(CONTAINER_TESTS) --full
+	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full $(addprefix --ignore ,$(CONTAINER_TESTS)) \
+		--deselect $(SATURATION_TEST)
+	$(PYTEST) $(CONTAINER_TESTS) $(SATURATION_TEST) --full
 
 test-tools: ## install everything that tests need: Chromium and other system packages (with sudo), and `make tools`
 	@sh scripts/system-packages.sh
