@@ -108,7 +108,7 @@ MUTANTS = (
             Patch(
                 "veltrix.features.series.rebooking.job",
                 "        return await self._join(context, progress.departure, new)\n",
-                "        return None\n",
+                "        return Step.DONE\n",
             ),
         ),
         features=("rebookings",),
