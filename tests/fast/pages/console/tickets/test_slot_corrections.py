@@ -154,8 +154,11 @@ async def test_any_correction_opens_exactly_the_typed_times_and_keeps_the_bookin
                     assert after == before and len(hours) < len(before), (seed, hours)
                 else:
                     assert list(after) == [f"04T{hour:02}:00" for hour in hours], f"{seed}: {words(page)}"
-                    consisted_of_slots, span = span == chosen, (hours[0], hours[-1] + 1)
-                    chosen, saved = span if consisted_of_slots else chosen, await event.call("GET")
+                    consisted_of_slots = span == chosen
+                    span = hours[0], hours[-1] + 1
+                    if consisted_of_slots:
+                        chosen = span
+                    saved = await event.call("GET")
                     period = [int(saved[field][11:13]) for field in ("starts_at", "ends_at")]
                     assert period == [min(chosen[0], span[0]), max(chosen[1], span[1])], (seed, hours)
 
