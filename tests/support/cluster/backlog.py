@@ -13,8 +13,15 @@ from dataclasses import dataclass
 import asyncpg
 
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.features.invoices.reconciler import _subject_of as registration_to_invoice
 from veltrix.features.journal.conversion import concerns_journal
+from veltrix.features.payments.online.reactions import _registration_to_check as registration_to_refund
 from veltrix.formats.encoding.wire import decode_fact
+from veltrix.foundation.jobs.reactions import ReactionName
+from veltrix.foundation.records.store import RecordStore
+from veltrix.ports.documents import Document
+from veltrix.ports.journal import Cursor
 
 HORIZON_S = 2 * limits.INVOICE_DEBOUNCE_S
 """How far ahead scheduled work counts as pending.
@@ -49,14 +56,17 @@ It skips payment accounts and unresolved refunds, which are always marked as due
 and series and task reviews, which only wait for a routine check. A record with `due_ms` 0 is not scheduled.
 `outreach.orders` is the queue of actions for the notification service, such as sending a prepared mail.
 """
-# The organizer's facts that the accounting journal has not processed yet.
-_FACTS_AFTER_JOURNAL = """
-    SELECT data FROM ledger.decisions decision
-    LEFT JOIN registration.journal_cursors stored USING (partition)
-    JOIN ledger.facts fact ON fact.partition = decision.partition
+_FACTS = """
+    SELECT data FROM ledger.decisions decision JOIN ledger.facts fact ON fact.partition = decision.partition
         AND fact.seq BETWEEN first_seq AND first_seq + decision.facts - 1
-    WHERE organizer = $1 AND fact.seq > coalesce(stored.seq, 0)
+    WHERE organizer = $1
 """
+_READERS = {
+    "journal": lambda numbered: concerns_journal(numbered.fact),
+    ReactionName.REFUNDS: registration_to_refund,
+    ReactionName.INVOICES: registration_to_invoice,
+}
+"""The readers of facts that handle money, each with the test of whether it must handle a fact."""
 _DONE = """
     SELECT (SELECT count(*) FROM ledger.decisions WHERE organizer = $1 AND facts > 0 AND original IS NULL)
         + (SELECT count(*) FROM notification.notices WHERE organizer = $1)
@@ -71,14 +81,31 @@ class Backlog:
     done: int
 
 
-async def read_backlog(database: asyncpg.Pool, organizer: str) -> Backlog:
+async def read_backlog(database: asyncpg.Pool, signer: Signer, organizer: str) -> Backlog:
     """Read the backlog in one transaction, so that work that moves between tables is not missed."""
     horizon_ms = round((time.time() + HORIZON_S) * 1000)
     async with database.acquire() as connection, connection.transaction(isolation="repeatable_read"):
         waiting = [name for (name,) in await connection.fetch(_WAITING, organizer, horizon_ms)]
-        facts = [decode_fact(data) for (data,) in await connection.fetch(_FACTS_AFTER_JOURNAL, organizer)]
-        waiting += [f"the journal rows of {fact.fact.kind}" for fact in facts if concerns_journal(fact.fact)]
+        cursors = await _read_cursors(connection, signer)
+        waiting += [
+            f"the fact {numbered.fact.kind} for the {reader}"
+            for numbered in [decode_fact(data) for (data,) in await connection.fetch(_FACTS, organizer)]
+            for reader, is_relevant in _READERS.items()
+            if numbered.seq > cursors.get(f"{reader}/{numbered.partition}", 0) and is_relevant(numbered)
+        ]
         return Backlog(tuple(waiting), await connection.fetchval(_DONE, organizer))
+
+
+async def _read_cursors(connection: asyncpg.Connection, signer: Signer) -> dict[str, int]:
+    """Return the number of the last handled fact by reader and partition, such as `refunds/3`."""
+    records = RecordStore(None, signer, None, "reaction_cursor", Cursor)
+    reactions = await connection.fetch(
+        "SELECT organizer, kind, id, content, created_ms FROM registration.documents"
+        " WHERE organizer = '' AND kind = $1",
+        records.kind,
+    )
+    journal = await connection.fetch("SELECT 'journal/' || partition, seq FROM registration.journal_cursors")
+    return dict(journal) | {row["id"]: records._decrypt(Document(*row)).value.seq for row in reactions}
 
 
 async def claimed_jobs(database: asyncpg.Pool) -> list[tuple[str, str]]:

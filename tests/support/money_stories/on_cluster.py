@@ -24,6 +24,8 @@ from tests.support.cluster.backlog import Backlog, claimed_jobs, read_backlog
 from tests.support.cluster.killing import Killer, Moment
 from tests.support.cluster.running import PARTITIONS, Cluster, Process
 from tests.support.money_stories.transport import Response
+from veltrix.app.engines import shared_signer
+from veltrix.config import load
 from veltrix.domain import limits
 
 POLL_S = 0.1
@@ -84,6 +86,7 @@ class SharedCluster:
         self.killer = killer
         self.database = database
         self.client = client
+        self.signer = shared_signer(load(cluster.file, environ={}).config)
         self._stripe = stripe
         self.servers: dict[str, Process] = {}
 
@@ -198,4 +201,4 @@ class ClusterTransport:
         raise NotImplementedError
 
     async def _backlog(self) -> Backlog:
-        return await read_backlog(self._shared.database, self.organizer)
+        return await read_backlog(self._shared.database, self._shared.signer, self.organizer)
