@@ -190,9 +190,11 @@ class LocalCluster:
         with self.lock():
             self.create_test_hosts()
             self.launcher.write_configuration()
-            engines = self.plan.nodes_of(*ENGINES)
-            self.start(engines)
-            self.wait_ready(engines, on_progress)
+            self.start(self.plan.nodes_of(Kind.ETCD, Kind.KAFKA))
+            # Patroni exits if etcd is not ready, and nothing here restarts it.
+            self.wait_ready(self.plan.nodes_of(Kind.ETCD), on_progress)
+            self.start(self.plan.nodes_of(Kind.POSTGRES))
+            self.wait_ready(self.plan.nodes_of(*ENGINES), on_progress)
             self._prepare(*self.launcher.access_commands())
             if engines_only:
                 return

@@ -112,7 +112,8 @@ def _probe_etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     """
     endpoint = node.endpoint("client")
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
-    if not metrics or b"not_decided" in _get(endpoint, "/version", tls):
+    version = metrics and _get(endpoint, "/version", tls)
+    if not version or b"not_decided" in version:
         return NO_RESPONSE
     is_leader = b"etcd_server_is_leader 1" in metrics.splitlines()
     return ProbeResult(True, "leader" if is_leader else "follower", is_leader)
