@@ -179,15 +179,21 @@ def test_deleted_command_topic_is_reported_by_every_tool(cluster: LocalCluster):
     """This test must run last, because it destroys the shared cluster."""
     logs = {node.name: cluster.registry.log(node.name) for node in cluster.plan.nodes_of(Kind.PROCESSING)}
     before = {name: len(log.read_text().splitlines()) for name, log in logs.items()}
+
+    def error_counts(name):
+        lines = logs[name].read_text().splitlines()[before[name] :]
+        entries = [json.loads(line) for line in lines if line[:1] == "{"]
+        return Counter(
+            (entry["message"], entry.get("partition")) for entry in entries if entry["level"] == "error"
+        )
+
     admin = AdminClient({"bootstrap.servers": cluster.plan.endpoints(Kind.KAFKA)[0]})
     admin.delete_topics(["veltrix.commands"])["veltrix.commands"].result(30)
     wait_for_readiness(cluster, 503, "the topic veltrix.commands no longer exists")
+    # Each process inspects the topic on its own schedule.
+    until(lambda: all(map(error_counts, logs)), lambda: "a process logged no error", timeout_s=120)
     top, doctor = reported_problems(cluster)
     assert "the topic veltrix.commands no longer exists" in top
     assert "the topic veltrix.commands: missing" in doctor
-    for name, log in logs.items():
-        lines = [json.loads(line) for line in log.read_text().splitlines()[before[name] :] if line[:1] == "{"]
-        error_counts = Counter(
-            (line["message"], line.get("partition")) for line in lines if line["level"] == "error"
-        )
-        assert max(error_counts.values()) <= 2, error_counts
+    for name in logs:
+        assert max(error_counts(name).values()) <= 2, error_counts(name)
