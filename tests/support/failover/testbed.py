@@ -102,11 +102,7 @@ class Testbed:
                     await asyncio.sleep(1)
 
     async def start(self, nodes: list[Node]) -> None:
-        """Start etcd first, because Patroni exits if its member is not ready, and nothing restarts it."""
-        members = [node for node in nodes if node.kind is Kind.ETCD]
-        await asyncio.to_thread(self.cluster.start, members)
-        await asyncio.to_thread(self.cluster.wait_ready, members)
-        await asyncio.to_thread(self.cluster.start, nodes)
+        await asyncio.to_thread(self.cluster.start_in_order, nodes)
 
     async def restart_without_fence(self, server: Node) -> None:
         """Run a node as a release without early failover does, until the trial ends."""

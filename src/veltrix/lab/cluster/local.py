@@ -190,11 +190,9 @@ class LocalCluster:
         with self.lock():
             self.create_test_hosts()
             self.launcher.write_configuration()
-            self.start(self.plan.nodes_of(Kind.ETCD, Kind.KAFKA))
-            # Patroni exits if etcd is not ready, and nothing here restarts it.
-            self.wait_ready(self.plan.nodes_of(Kind.ETCD), on_progress)
-            self.start(self.plan.nodes_of(Kind.POSTGRES))
-            self.wait_ready(self.plan.nodes_of(*ENGINES), on_progress)
+            engines = self.plan.nodes_of(*ENGINES)
+            self.start_in_order(engines, on_progress)
+            self.wait_ready(engines, on_progress)
             self._prepare(*self.launcher.access_commands())
             if engines_only:
                 return
@@ -233,6 +231,15 @@ class LocalCluster:
             return
         with ThreadPoolExecutor(len(stopped)) as pool:
             list(pool.map(self._start, stopped))
+
+    def start_in_order(self, nodes: Sequence[Node], on_progress: ProgressCallback = _ignore_progress) -> None:
+        """Start the nodes, but PostgreSQL only after their etcd members are ready.
+
+        Patroni exits if etcd is not ready, and a local cluster has no supervisor that restarts it.
+        """
+        self.start([node for node in nodes if node.kind is not Kind.POSTGRES])
+        self.wait_ready([node for node in nodes if node.kind is Kind.ETCD], on_progress)
+        self.start([node for node in nodes if node.kind is Kind.POSTGRES])
 
     def _start(self, node: Node) -> None:
         launch = self.launcher.launch(node)
