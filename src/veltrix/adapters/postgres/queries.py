@@ -26,11 +26,12 @@ from veltrix.adapters.postgres.rows import (
     head_of,
 )
 from veltrix.adapters.postgres.server import Postgres
+from veltrix.adapters.postgres.shared_reads import SharedReads
 from veltrix.adapters.sql.event_selection import EventSelection
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
+from veltrix.domain.orders.registration import Entry, Registration, RegistrationStatus, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.formats.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import Unavailable
@@ -40,6 +41,9 @@ from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
+
+_Address = str | tuple[str, str]
+"""An event's id, or its organizer and slug."""
 
 _EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
 _NOT_DELETED: Final = "status <> 'deleted'"
@@ -111,6 +115,7 @@ SELECT {DECISION_COLUMNS}, f.data FROM ledger.decisions d
 LEFT JOIN ledger.facts f ON f.partition = d.partition AND f.seq = d.own_seq
 WHERE d.command = $1 AND {IS_FIRST_DECISION}
 """
+_SNAPSHOTS: Final = "SELECT id, snapshot FROM ledger.registrations WHERE id = ANY ($1::text[])"
 _REGISTRATION_PAGE: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND {_NOT_DELETED} ORDER BY arrival LIMIT $3
@@ -210,14 +215,12 @@ class PostgresQueries:
         self._postgres = postgres
         self._events: LRUCache[str, Event] = LRUCache(limits.EVENTS_CACHED)
         self._views: LRUCache[str, EventView] = LRUCache(limits.EVENTS_CACHED)
+        self._view_reads = SharedReads(self._read_views)
+        self._snapshot_reads = SharedReads(self._read_snapshots)
         self._closed = False
 
     async def event(self, event: str) -> EventView | None:
-        """Return an event with its counts. The result is cached until the partition's next batch."""
-        cached = self._views.get(event)
-        if cached is not None and await self._value(_NEXT_OFFSET, cached.partition) == cached.next_offset:
-            return cached
-        return self._first_view(await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_EVENT_NOT_DELETED}", event))
+        return await self._shared_view(event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
         query = "SELECT id FROM ledger.events WHERE status = 'open' ORDER BY ends_ms, id LIMIT $1"
@@ -227,11 +230,7 @@ class PostgresQueries:
         return [event_of(row) for row in await self._rows(_PENDING_DRAWS)]
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
-        return self._first_view(
-            await self._rows(
-                f"{_VIEW} WHERE e.organizer = $1 AND e.slug = $2 AND {_EVENT_NOT_DELETED}", organizer, slug
-            )
-        )
+        return await self._shared_view((organizer, slug))
 
     async def organizers(self, limit: int) -> list[str]:
         return [organizer for (organizer,) in await self._rows(_ORGANIZERS, limit)]
@@ -246,9 +245,9 @@ class PostgresQueries:
         return int(await self._value(selection.count(), *selection.values))
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
-        query = f"SELECT snapshot FROM ledger.registrations WHERE id = $1 AND ($2 OR {_NOT_DELETED})"
-        snapshot = await self._value(query, registration, deleted)
-        return None if snapshot is None else decode_registration(snapshot)
+        snapshot = (await self._snapshot_reads.read([registration])).get(registration)
+        found = None if snapshot is None else decode_registration(snapshot)
+        return None if found and found.status is RegistrationStatus.DELETED and not deleted else found
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
         statuses = None if wanted.statuses is None else sorted(status.value for status in wanted.statuses)
@@ -393,7 +392,26 @@ class PostgresQueries:
                 ]
         return matches[:limit]
 
-    def _first_view(self, rows: Sequence[Any]) -> EventView | None:
+    async def _read_snapshots(self, registrations: Sequence[str]) -> dict[str, bytes]:
+        return dict(await self._rows(_SNAPSHOTS, registrations))
+
+    async def _shared_view(self, address: _Address) -> EventView | None:
+        """Read an event in a lane of its own, because counting a long waitlist would delay other events."""
+        return (await self._view_reads.read([address], lane=address))[address]
+
+    async def _read_views(self, addresses: Sequence[_Address]) -> dict[_Address, EventView | None]:
+        return {address: await self._read_view(address) for address in addresses}
+
+    async def _read_view(self, address: _Address) -> EventView | None:
+        """Return an event with its counts. By id, the result is cached until the partition's next batch."""
+        if isinstance(address, str):
+            cached = self._views.get(address)
+            if cached is not None and await self._value(_NEXT_OFFSET, cached.partition) == cached.next_offset:
+                return cached
+            rows = await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_EVENT_NOT_DELETED}", address)
+        else:
+            query = f"{_VIEW} WHERE e.organizer = $1 AND e.slug = $2 AND {_EVENT_NOT_DELETED}"
+            rows = await self._rows(query, *address)
         return self._view(rows[0]) if rows else None
 
     def _view(self, row: Sequence[Any]) -> EventView:

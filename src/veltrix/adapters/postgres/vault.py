@@ -20,6 +20,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -27,6 +28,7 @@ from veltrix.adapters.postgres.connections import find_primary
 from veltrix.adapters.postgres.errors import port_error
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.adapters.postgres.settings import PostgresSettings
+from veltrix.adapters.postgres.shared_reads import SharedReads
 from veltrix.domain.identifiers import KEY, is_id
 from veltrix.ports.errors import Unavailable
 
@@ -40,7 +42,7 @@ SELECT ($1 || lpad(to_hex($4::bigint + number), 16, '0'))::uuid,
 FROM generate_series(0, $3::integer - 1) AS number
 """
 _KEYS: Final = "SELECT id, key FROM vault.keys WHERE id = ANY ($1::uuid[])"
-_EXISTING: Final = "SELECT id FROM vault.keys WHERE id = ANY ($1::uuid[])"
+_EXISTING: Final = "SELECT id, true FROM vault.keys WHERE id = ANY ($1::uuid[])"
 _DESTROY: Final = "DELETE FROM vault.keys WHERE id = ANY ($1::uuid[])"
 _DESTROY_OWN_KEYS: Final = "SELECT vault.release($1, $2)"
 _RECOVER: Final = """
@@ -57,6 +59,8 @@ class PostgresVault:
         self._secret = os.urandom(KEY_BYTES)
         self._prefix = hashlib.sha256(self._secret).hexdigest()[:16]
         self._reserved_count = 0
+        self._key_reads = SharedReads(partial(self._read, _KEYS))
+        self._id_reads = SharedReads(partial(self._read, _EXISTING))
         self._closed = False
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
@@ -76,13 +80,11 @@ class PostgresVault:
         ]
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
-        rows = await self._find(_KEYS, key_ids)
-        return {KEY + key_id.hex: key for key_id, key in rows}
+        return await self._find(self._key_reads, _KEYS, key_ids)
 
     async def existing(self, key_ids: Sequence[str]) -> set[str]:
         """Return the ids of the keys that still exist. The processing role may read ids, but not keys."""
-        rows = await self._find(_EXISTING, key_ids)
-        return {KEY + key_id.hex for (key_id,) in rows}
+        return set(await self._find(self._id_reads, _EXISTING, key_ids))
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
         """Delete keys. The module's docstring says where their bytes remain, and for how long.
@@ -112,12 +114,24 @@ class PostgresVault:
         """Accept no more calls. The connections belong to `Postgres`."""
         self._closed = True
 
-    async def _find(self, query: str, key_ids: Sequence[str]) -> list[Any]:
-        """Return the keys' rows. A missing key counts as erased, so only a confirmed primary may omit one."""
+    async def _find(
+        self, reads: SharedReads[UUID, Any], query: str, key_ids: Sequence[str]
+    ) -> dict[str, Any]:
+        """Return the query's value for each key.
+
+        A missing key counts as erased, so only a confirmed primary may omit one. The confirmation needs a
+        standby, and is not shared, so that an erased key delays no other caller.
+        """
         self._check_open()
         ids = _uuids(key_ids)
-        rows = await self._postgres.read(lambda connection: connection.fetch(query, ids)) if ids else []
-        return rows if len(rows) == len(ids) else await self._postgres.fetch_confirmed(query, ids)
+        values = await reads.read(ids) if ids else {}
+        if len(values) < len(ids):
+            values = dict(await self._postgres.fetch_confirmed(query, ids))
+        return {KEY + key_id.hex: value for key_id, value in values.items()}
+
+    async def _read(self, query: str, ids: Sequence[UUID]) -> dict[UUID, Any]:
+        rows: list[Any] = await self._postgres.read(lambda connection: connection.fetch(query, ids))
+        return dict(rows)
 
     def _check_open(self) -> None:
         if self._closed:

@@ -7,6 +7,7 @@ The API and the code that issues invoices see one `InvoiceDetails` object. It is
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Annotated, Final, NamedTuple, TypeVar
 
 import msgspec
@@ -104,7 +105,7 @@ class InvoiceDetails(_BasicDetails):
             normalize_postcode(self.postal_code, self.country),
             self.city,
             self.country,
-            parse_vat_id(self.vat_id, self.country) or self.vat_id,  # old values may include a label
+            _printed_vat_id(self.vat_id, self.country),
             self.email,
             self.tax_number,
             self.registration,
@@ -113,6 +114,12 @@ class InvoiceDetails(_BasicDetails):
             late_penalty=self.late_penalty,
             region=self.region,
         )
+
+
+@lru_cache(maxsize=limits.BRANDINGS_CACHED)
+def _printed_vat_id(stored: str, country: str) -> str:
+    """Remove the label that old values may include. Cached, because each event page needs the seller."""
+    return parse_vat_id(stored, country) or stored
 
 
 _EXAMPLE: Final = {

@@ -8,6 +8,7 @@ list queries, a cursor of -1 or "" means the start.
 
 from __future__ import annotations
 
+import asyncio
 from random import Random
 
 import pytest
@@ -157,6 +158,26 @@ async def test_transferred_registration_is_found_only_by_its_new_holder(
     assert (stored.id, stored.person, stored.holder) == (first.id, "berta", 2)
     assert await ledger.adapter.registration(first.id) == stored
     assert await ledger.adapter.registration("reg_none") is None
+
+
+async def test_reads_in_a_crowd_see_each_commit_at_once(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
+    event = await owner.create(event_spec(100))
+    first = await owner.create_registration(event, "first")
+
+    async def keep_reading():
+        while True:
+            await asyncio.gather(ledger.adapter.event(event), ledger.adapter.registration(first.id))
+
+    crowd = [asyncio.create_task(keep_reading()) for _ in range(10)]
+    for taken in range(2, 12):
+        registration = await owner.create_registration(event, f"person-{taken}")
+        view, stored = await asyncio.gather(
+            ledger.adapter.event(event), ledger.adapter.registration(registration.id)
+        )
+        assert (view.pools[0].taken, stored) == (taken, registration)
+    assert all(reader.cancel() for reader in crowd)
+    await asyncio.wait(crowd)
 
 
 async def test_a_rare_status_is_found_in_a_long_list(ledger: AdapterUnderTest[LedgerAdapter]):

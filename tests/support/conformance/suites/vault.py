@@ -69,6 +69,24 @@ async def test_concurrent_reservations_get_distinct_keys(vault: AdapterUnderTest
     assert set(await vault.adapter.keys(ids)) == set(ids[20:])
 
 
+async def test_concurrent_readers_get_their_own_keys_and_never_a_destroyed_one(
+    vault: AdapterUnderTest[Vault],
+):
+    reserved = dict(await vault.adapter.reserve(count=20))
+
+    async def read_until_destroyed(key_id):
+        while keys := await vault.adapter.keys([key_id]):
+            assert keys == {key_id: reserved[key_id]}
+            await asyncio.sleep(0)
+
+    async with asyncio.TaskGroup() as readers:
+        for key_id in reserved:
+            readers.create_task(read_until_destroyed(key_id))
+        for key_id in reserved:
+            await vault.adapter.destroy([key_id])
+            assert await vault.adapter.keys([key_id]) == {}
+
+
 async def test_closed_vault_raises_unavailable(vault: AdapterUnderTest[Vault]):
     await vault.adapter.close()
     await vault.adapter.close()

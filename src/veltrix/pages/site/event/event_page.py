@@ -222,7 +222,7 @@ class EventPages:
             seats["edition"] = edition(view.event, self._ports.clock.now_ms())
             return RenderedPage(json_response(seats), [view.event.spec])
 
-        view = await self._views.public_event(request)
+        view = await self._views.recent_event(request)
         return await self._pages.cache.respond(
             request, render, fresh_s=limits.EVENT_PAGE_FRESH_S, sources=view.next_offset
         )

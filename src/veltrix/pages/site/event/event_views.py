@@ -64,6 +64,10 @@ class EventViews:
         """Return the event named in the path. Raises `Problem` unknown_event, also for drafts."""
         return (await self._cache.latest(_address(request))).view
 
+    async def recent_event(self, request: HttpRequest) -> EventView:
+        """Return the event like `public_event`, but from the cache that `recent` uses."""
+        return (await self._cache.get(_address(request))).view
+
     async def view(self, request: HttpRequest) -> EventView:
         """Load the event in the path, and prepare the request for its page."""
         return await self.prepare(request, *await self._cache.latest(_address(request)))
