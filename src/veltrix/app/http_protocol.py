@@ -21,6 +21,7 @@ from starlette.types import Message, Scope
 from uvicorn.server import ServerState
 
 from veltrix.domain import limits
+from veltrix.foundation.web.requests import CLIENT_CLOSED
 from veltrix.foundation.web.shared_content import REPEATABLE, Repeat
 
 _STATUS_LINES: Final = {
@@ -106,7 +107,10 @@ class Exchange:
             self._wakeup.set_result(None)
 
     async def receive(self) -> Message:
-        """Return the next chunk of the body. After the last one, wait for the client to disconnect."""
+        """Return the next chunk of the body. After the last one, wait for the client to disconnect.
+
+        A complete request is delivered even if its client has left, because an order is never dropped.
+        """
         connection = self._connection
         while self._body is None and not (self.answered or connection.lost):
             if not (self.request_complete or self._continued):
@@ -116,7 +120,7 @@ class Exchange:
                     connection.transport.write(_CONTINUE)
             self._wakeup = asyncio.get_running_loop().create_future()
             await self._wakeup
-        if self._body is None or self.answered or connection.lost:
+        if self._body is None or self.answered or (connection.lost and not self.request_complete):
             return {"type": "http.disconnect"}
         body, self._body = self._body, None
         connection.resume_reading()
@@ -299,6 +303,7 @@ class HttpProtocol(asyncio.Protocol):
         self.resume_writing()
         newest, self._last_exchange, self._parser = self._last_exchange, None, None  # break reference cycles
         if newest is not None:
+            newest.scope[CLIENT_CLOSED] = True
             newest.wake()
 
     def data_received(self, data: bytes) -> None:
@@ -323,6 +328,7 @@ class HttpProtocol(asyncio.Protocol):
         if newest is None or newest.answered or newest.is_streaming() or not newest.request_complete:
             return False
         newest.keep_alive = False
+        newest.scope[CLIENT_CLOSED] = True
         return True
 
     def on_message_begin(self) -> None:

@@ -35,6 +35,7 @@ FAULTS_MAX: Final = 50  # validation errors in one response
 PAGE_MAX_ROWS: Final = 500
 
 # -- what a process holds ------------------------------------------------------------------------
+INTAKE_WAIT_MAX_S: Final = 10.0  # then a queued request starts, whatever its priority
 HELD_REQUESTS_MAX: Final = 20_000  # requests that wait for their decision; further ones get a 202
 FEED_QUEUE_MAX_BATCHES: Final = 256
 STREAM_CLIENTS_MAX: Final = 20_000  # clients of server-sent event streams

@@ -6,6 +6,8 @@ import asyncio
 import json
 import random
 import re
+import socket
+import struct
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 from unittest.mock import patch
@@ -13,7 +15,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.support.clock import HANG_TIMEOUT_S
-from tests.support.platform import fast_settings, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.http_server import listen_on, serve_http
 from veltrix.observability.metrics import NullMetrics
@@ -358,3 +360,43 @@ async def test_cached_service_worker_is_still_rate_limited():
             writer.write(raw_request("/r/worker.js", method="GET"))
             statuses.append((await read_response(reader)).status)
     assert statuses == [200] * 5 + [429] * 2
+
+
+@pytest.mark.parametrize("resets", [False, True], ids=["closed", "reset"])
+@pytest.mark.parametrize(("queued_s", "is_read_served"), [(0.1, True), (2, False)])
+async def test_client_that_leaves_the_intake_queue_loses_its_read_but_never_its_order(
+    resets, queued_s, is_read_served
+):
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        intake, app = platform.service.foundation.submitter.gateway.intake, platform.service.app
+        order = json.dumps(order_body("Ada")).encode()
+        as_json = b"Content-Type: application/json\r\n"
+
+        for request in (
+            raw_request(f"/v1/events/{event}", method="GET"),
+            raw_request(f"/v1/events/{event}/registrations", order, extra_headers=as_json),
+        ):
+            is_queued = asyncio.Event()
+
+            async def wait_in_queue(*_, is_queued=is_queued):
+                is_queued.set()
+                await asyncio.sleep(queued_s)
+
+            with (
+                patch.object(intake, "wait_to_be_read", wait_in_queue),
+                patch.object(app, "_meters") as meters,
+            ):
+                async with connected(app) as (_, writer):
+                    writer.write(request)
+                    await is_queued.wait()
+                    if resets:
+                        linger = struct.pack("ii", 1, 0)
+                        writer.get_extra_info("socket").setsockopt(
+                            socket.SOL_SOCKET, socket.SO_LINGER, linger
+                        )
+                    writer.close()
+                    await asyncio.sleep(queued_s + 1)
+            assert meters.answered.called == (is_read_served or request.startswith(b"POST"))
+
+        assert len((await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]) == 1

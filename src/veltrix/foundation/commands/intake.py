@@ -2,16 +2,23 @@
 
 If 5,000 registrations all started in one iteration of the asyncio event loop (a step), the process would
 answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
+
+Priorities apply only to requests that have waited less than `limits.INTAKE_WAIT_MAX_S`. Overdue requests
+start at once, so overload slows everybody and starves nobody.
 """
 
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_right
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, auto
+from operator import itemgetter
 from typing import Final
+
+from veltrix.domain import limits
 
 _STARTS_PER_STEP: Final = 50  # starting this many registrations takes about 15 ms
 _REDUCED_STARTS_PER_STEP: Final = 5
@@ -26,6 +33,8 @@ _STEPS_YIELDED_MAX: Final = 12
 
 This is about twice the number of steps needed to serve the result pages of one step's registrations.
 """
+OVERDUE_PER_STEP: Final = 200
+"""So many overdue requests fill a step with work. More would not start sooner, and would delay responses."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
 
@@ -61,20 +70,27 @@ class QueueEntry:
 class _Queue:
     """A FIFO queue that releases `per_step()` requests in each step.
 
-    While a queue in `yields_to` has a backlog, this queue skips most steps, but is never starved.
+    While a queue in `yields_to` has a backlog, this queue skips most steps. A request that has waited for
+    `wait_max_s` is released regardless.
     """
 
-    def __init__(self, per_step: Callable[[], int], yields_to: Sequence[_Queue] = ()) -> None:
+    def __init__(
+        self,
+        per_step: Callable[[], int],
+        yields_to: Sequence[_Queue] = (),
+        wait_max_s: float = limits.INTAKE_WAIT_MAX_S,
+    ) -> None:
         self.arrived = 0
         self.departed = 0
         self.waiting_by_group: Counter[str] = Counter()
         self._per_step = per_step
         self._yields_to = yields_to
+        self._wait_max_s = wait_max_s
         self._steps_yielded = 0
         self._is_step_scheduled = False
         self._released_in_step = 0
         self._bypassed_in_step = 0
-        self._waiters: deque[asyncio.Future[None]] = deque()
+        self._waiters: deque[tuple[float, asyncio.Future[None]]] = deque()  # each with its deadline
 
     async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
         """Wait for this request's turn.
@@ -100,8 +116,9 @@ class _Queue:
             self._released_in_step += 1
             self.departed += 1
             return
-        waiter = asyncio.get_running_loop().create_future()
-        self._waiters.append(waiter)
+        loop = asyncio.get_running_loop()
+        waiter = loop.create_future()
+        self._waiters.append((loop.time() + self._wait_max_s, waiter))
         waiting_by_group[group_key] += 1
         try:
             await waiter
@@ -123,11 +140,17 @@ class _Queue:
             self._steps_yielded = 0
             self._released_in_step = min(self._per_step(), len(waiters))
         self._is_step_scheduled = bool(waiters)
-        if waiters:
-            asyncio.get_running_loop().call_soon(self._next_step)
+        if not waiters:
+            return
+        loop = asyncio.get_running_loop()
+        loop.call_soon(self._next_step)
+        overdue = bisect_right(
+            waiters, loop.time(), hi=min(len(waiters), OVERDUE_PER_STEP), key=itemgetter(0)
+        )
+        self._released_in_step = max(self._released_in_step, overdue)
         for _ in range(self._released_in_step):
-            waiter = waiters.popleft()
-            if not waiter.done():  # otherwise its client has disconnected
+            _, waiter = waiters.popleft()
+            if not waiter.done():  # otherwise its task was cancelled
                 waiter.set_result(None)
 
 
@@ -144,9 +167,10 @@ class Intake:
 
     def __init__(self) -> None:
         self.other_requests = 0  # running requests other than registrations; the HTTP server counts them
-        self._parse_queue = _Queue(lambda: _PARSES_PER_START * self._starts_per_step())
+        half_s = limits.INTAKE_WAIT_MAX_S / 2  # a registration waits twice
+        self._parse_queue = _Queue(lambda: _PARSES_PER_START * self._starts_per_step(), wait_max_s=half_s)
         results, others = _Queue(lambda: _OTHER_REQUESTS_PER_STEP), _Queue(lambda: _OTHER_REQUESTS_PER_STEP)
-        self._start_queue = _Queue(self._starts_per_step, yields_to=[results])
+        self._start_queue = _Queue(self._starts_per_step, yields_to=[results], wait_max_s=half_s)
         self._queues = {
             Stage.ARRIVAL: _Queue(
                 lambda: _OTHER_REQUESTS_PER_STEP,

@@ -48,6 +48,8 @@ T = TypeVar("T")
 
 JSON: Final = b"application/json"
 BODY_TIMEOUT_S: Final = 30.0
+CLIENT_CLOSED: Final = "veltrix.client_closed"
+"""The HTTP server adds this key to a request's ASGI scope when the client closes the connection."""
 _encoder = msgspec.json.Encoder()
 
 

@@ -25,7 +25,13 @@ from veltrix.foundation.web.outage_retries import WAITING_HEADER
 from veltrix.foundation.web.problem_responses import problem_response
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.public_path import PublicPath
-from veltrix.foundation.web.requests import ClientDisconnected, HttpRequest, HttpResponse, Sendable
+from veltrix.foundation.web.requests import (
+    CLIENT_CLOSED,
+    ClientDisconnected,
+    HttpRequest,
+    HttpResponse,
+    Sendable,
+)
 from veltrix.foundation.web.routing import UNKNOWN_PATH, Route, Router
 from veltrix.foundation.web.shared_content import REPEATABLE
 from veltrix.foundation.web.url_repair import API, repair_url
@@ -42,6 +48,7 @@ _STATIC_ROUTES: Final = frozenset({"/assets/{name}", "/r/worker.js"})
 """Static file routes. They skip the intake queue: their page has already waited, and they are in memory."""
 _LANDING_ROUTES: Final = frozenset({"/e/{event}", "/e/{organizer}/{slug}", "/series/{organizer}/{name}"})
 _ORDER_PAGE: Final = "/r/{link}"
+_ABANDONED_AFTER_S: Final = 1.0
 
 
 class App:
@@ -81,16 +88,15 @@ class App:
         began_s = now()
         middleware.active += 1
         try:
+            server_scope = scope
             scope, endpoint, params = self._route(scope)
             operation = endpoint.operations.get(scope["method"])
             is_non_order = operation is None or not operation.queued
             await self._wait_in_intake_queue(scope, endpoint.path, params, is_non_order=is_non_order)
-            random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
-            trace_id, span_id = random_hex[:32], random_hex[32:]  # the parts of a W3C `traceparent`
-            request = HttpRequest(scope, receive, params, trace_id, f"00-{trace_id}-{span_id}-00")
-            if self._tracer.enabled or b"traceparent" in request.headers:
-                self._join_trace(request, span_id)
-            bind({"trace_id": request.trace_id})
+            if CLIENT_CLOSED in server_scope and _is_abandoned(scope, now() - began_s):
+                await _ask_to_retry(send)
+                return
+            request = self._new_request(scope, receive, params)
             response: Sendable
             method = "other" if operation is None else request.method
             self._intake.other_requests += is_non_order
@@ -132,6 +138,16 @@ class App:
             middleware.active -= 1
             if self._state.stopping:
                 middleware.request_ended()
+
+    def _new_request(self, scope: Scope, receive: Receive, params: Mapping[str, str]) -> HttpRequest:
+        """Create the request, and add its trace id to the log's context."""
+        random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
+        trace_id, span_id = random_hex[:32], random_hex[32:]  # the parts of a W3C `traceparent`
+        request = HttpRequest(scope, receive, params, trace_id, f"00-{trace_id}-{span_id}-00")
+        if self._tracer.enabled or b"traceparent" in request.headers:
+            self._join_trace(request, span_id)
+        bind({"trace_id": request.trace_id})
+        return request
 
     def _finish(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
         """Record page metrics, and adapt the response to the deployment's URL prefix and to dialogs."""
@@ -245,6 +261,20 @@ class App:
             {"http.request.method": method, "http.route": route, "http.response.status_code": status},
             failed=f"answered {status}" if status >= 500 else "",
         )
+
+
+def _is_abandoned(scope: Scope, waited_s: float) -> bool:
+    """Whether to drop a request whose client has closed the connection.
+
+    Some clients close their sending side and still read the response, so only a read that was queued counts.
+    """
+    return scope["method"] in ("GET", "HEAD") and waited_s >= _ABANDONED_AFTER_S
+
+
+async def _ask_to_retry(send: Send) -> None:
+    """End a dropped request, for a client that still reads the response."""
+    await send({"type": "http.response.start", "status": 503, "headers": [(b"retry-after", b"1")]})
+    await send({"type": "http.response.body", "body": b""})
 
 
 def _stage(scope: Scope, route: str) -> Stage:

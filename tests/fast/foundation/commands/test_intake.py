@@ -1,0 +1,46 @@
+"""Overload slows everybody and starves nobody. Each request takes virtual time, as its handler would."""
+
+import asyncio
+import random
+from collections import defaultdict
+
+import pytest
+
+from veltrix.domain import limits
+from veltrix.foundation.commands.intake import OVERDUE_PER_STEP, Intake, Stage
+
+WORK_S = 0.001
+SLACK_S = 2 * len(Stage) * OVERDUE_PER_STEP * WORK_S
+"""Two steps of the event loop, which are as long as they can get."""
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_no_request_waits_beyond_the_limit_and_orders_keep_their_order(seed):
+    """Other work fills each step, so that the queues' usual pace is far below the rate of arrivals."""
+    rng, loop, intake = random.Random(seed), asyncio.get_running_loop(), Intake()
+    intake.other_requests = 1
+    weights = [rng.uniform(0.2, 1) for _ in Stage]
+    step_s = rng.uniform(0.1, 0.3)
+    waits_s, started = defaultdict(list), defaultdict(list)
+
+    async def request(number, stage, event):
+        arrived_s = loop.time()
+        await intake.wait_to_be_read(stage, "", event)
+        if stage is Stage.ORDER:
+            await intake.wait_for_turn(event)
+            started[event].append(number)
+        waits_s[stage].append(loop.time() - arrived_s)
+        loop.skip(WORK_S)
+
+    requests, until_s = [], loop.time() + 4 * limits.INTAKE_WAIT_MAX_S
+    while loop.time() < until_s or not all(task.done() for task in requests):
+        for stage in rng.choices(list(Stage), weights, k=rng.randrange(200) if loop.time() < until_s else 0):
+            event = rng.choices(["evt_rush", "evt_other", f"evt_{len(requests)}"], [50, 5, 1])[0]
+            requests.append(asyncio.create_task(request(len(requests), stage, event)))
+        loop.skip(step_s)
+        await asyncio.sleep(0)
+
+    assert max(waits_s[Stage.ARRIVAL]) >= limits.INTAKE_WAIT_MAX_S, "the load is too low for this test"
+    for stage in Stage:
+        assert max(waits_s[stage]) <= limits.INTAKE_WAIT_MAX_S + SLACK_S + 2 * step_s, stage
+    assert all(numbers == sorted(numbers) for numbers in started.values())
