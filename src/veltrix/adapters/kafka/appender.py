@@ -4,6 +4,10 @@ Each partition has one burst of records in flight. Records appended meanwhile wa
 then go out together. So an idle partition sends a record at once, and the busier the brokers are, the more
 records share a request. A fixed linger would be too long when idle and too short under load.
 
+Each burst also causes a commit, a reply and a publication, which together cost as much CPU as dozens of
+orders. So while appends overlap, a partition pauses after each burst, in proportion to the time that the
+burst took. The appends of a lone client never overlap, and never pause.
+
 This also distinguishes two kinds of timeout, which librdkafka's Python client does not: a record that still
 waits here was certainly not appended; one that was handed to librdkafka may have been.
 """
@@ -30,6 +34,11 @@ QUEUE_MAX_RECORDS: Final = 100_000
 QUEUE_MAX_BYTES: Final = 64 * 1024 * 1024
 _SWEEP_INTERVAL_S: Final = 0.1
 _QUEUE_FULL_RETRY_S: Final = 0.005
+PAUSE_FACTOR: Final = 8
+"""The pause after a burst, as a multiple of the time until its acknowledgement."""
+PAUSE_MAX_S: Final = 0.1
+FULL_BURST: Final = 100
+"""This many waiting records end a pause."""
 
 Headers = list[tuple[str, str | bytes | None]]
 
@@ -73,13 +82,16 @@ class _Append:
 class _PartitionQueue:
     """The send queue of one partition: its waiting appends, and the number in flight."""
 
-    __slots__ = ("in_flight", "last_offset", "partition", "waiting")
+    __slots__ = ("in_flight", "last_offset", "partition", "pause", "sent_count", "sent_s", "waiting")
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
         self.waiting: deque[_Append] = deque()
         self.in_flight = 0
         self.last_offset = -1
+        self.sent_count = 0  # the size of the last burst
+        self.sent_s = 0.0
+        self.pause: asyncio.TimerHandle | None = None
 
 
 class Appender:
@@ -169,11 +181,12 @@ class Appender:
             self._send(queue)
 
     def _send(self, queue: _PartitionQueue) -> None:
-        """Hand a burst to librdkafka unless one is in flight."""
-        if queue.in_flight:
+        """Hand a burst to librdkafka unless one is in flight, or the partition pauses."""
+        if queue.in_flight or (queue.pause is not None and len(queue.waiting) < FULL_BURST):
             return
         client = self._client
-        now_s = self._loop.time()
+        queue.sent_s = now_s = self._loop.time()
+        queue.sent_count = len(queue.waiting)
         while queue.waiting and queue.in_flight < limits.APPEND_BATCH_MAX:
             append = queue.waiting[0]
             if append.deadline_s <= now_s:  # the previous burst may finish before the next sweep
@@ -201,6 +214,17 @@ class Appender:
             queue.waiting.popleft()
             queue.in_flight += 1
 
+    def _end_burst(self, queue: _PartitionQueue) -> None:
+        """Pause if appends have overlapped, and send the waiting records unless the pause prevents it."""
+        if queue.pause is None and queue.sent_count + len(queue.waiting) > 1:
+            pause_s = min(PAUSE_MAX_S, PAUSE_FACTOR * (self._loop.time() - queue.sent_s))
+            queue.pause = self._loop.call_later(pause_s, self._end_pause, queue)
+        self._send(queue)
+
+    def _end_pause(self, queue: _PartitionQueue) -> None:
+        queue.pause = None
+        self._send(queue)
+
     def _fail_unsent(self, append: _Append, client: PolledProducer[_Append], error: KafkaError) -> None:
         """Fail an append that the client did not accept, and so certainly did not send."""
         problem = delivery_error(error)
@@ -217,8 +241,8 @@ class Appender:
         for append in delivered:
             append.queue.in_flight -= 1
         for queue in {append.queue for append in delivered}:
-            if queue.waiting:
-                self._send(queue)
+            if not queue.in_flight:
+                self._end_burst(queue)
         for append in delivered:
             self._release_capacity(append)
             if append.error is not None:
