@@ -118,7 +118,8 @@ class Launcher:
         configuration = directory / "server.properties"
         formatting = kafka.format_command(self.tools, configuration, cluster_id(self.plan.identity))
         setup_commands = [] if (directory / "data" / "meta.properties").exists() else [formatting]
-        return Launch(kafka.start_command(self.tools, configuration), directory, setup_commands)
+        command = kafka.start_command(self.tools, configuration, starts_quickly=not self.plan.is_secured)
+        return Launch(command, directory, setup_commands)
 
     def _etcd(self, node: Node) -> Launch:
         generator = self.generator
