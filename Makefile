@@ -196,7 +196,7 @@ tools: $(DEV)
 	@$(INSTALL) $(SOME)
 
 ##@ Measure
-.PHONY: bench rehearse bench-cluster bench-hosts bench-notify bench-simulate
+.PHONY: bench rehearse rush bench-cluster bench-hosts bench-notify bench-simulate
 
 README_FIGURES := journey onsale paid --rounds 2 --typing 10 --buyers 400
 bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every benchmark, in up to two hours)
@@ -217,6 +217,13 @@ rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minute
 	@$(INSTALL) --cluster
 	@$(if $(LEASE_FAULTS),$(REHEARSE) $(addprefix --fault ,$(LEASE_FAULTS)))
 	@$(REHEARSE) --early-failover $(if $(LEASE_FAULTS),--more) $(addprefix --fault ,$(FAULTS))
+
+# BROWSERS=19000 sets the size, OVER=50 spreads the arrivals over 50 s, and FAULTS=nothing leaves the faults out.
+RUSH_FAULTS = $(if $(filter file,$(origin FAULTS)),,$(addprefix --fault ,$(FAULTS)))
+rush: $(DEV) ## let 10,000 browsers order on one machine and on a cluster, with faults, in about 10 minutes (REPEAT=3)
+	@$(INSTALL) --cluster
+	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rush $(or $(BROWSERS),10000) \
+		--over $(or $(OVER),0) --repeat $(or $(REPEAT),1) $(RUSH_FAULTS)
 
 # Speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works).
 bench-cluster: engines

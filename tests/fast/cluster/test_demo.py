@@ -22,7 +22,6 @@ from veltrix.lab.cluster_demo.recording import LEADERS, Recording
 from veltrix.lab.cluster_demo.report import write_report
 from veltrix.lab.cluster_demo.view import View
 from veltrix.lab.cluster_demo.watching import watch_prometheus
-from veltrix.lab.invariants.answers import Finding
 from veltrix.lab.rehearsal.journeys import fit_rate
 from veltrix.ops.setup.cluster_files.topology import Kind
 
@@ -35,12 +34,16 @@ class MadeUpCluster:
 
     kafka_failover_s: float = 2.0
     result_in_outage: Result = Result.TICKET
-    findings: Iterable[Finding] = ()
+    failures: Iterable[str] = ()
+    rush_failures: Iterable[str] = ()
+    held_per_s: float = 100.0
+    rush_s: float = 30.0
     audit: str = "PASS"
 
     def __post_init__(self):
         self.recording = Recording(time.monotonic(), states={node.name: "ready" for node in PLAN.nodes})
         self.victims = []
+        self.rates = {}
         self.recovers_s = 0.0
         for kind in LEADERS:
             self.recording.see_leader(kind, f"{kind}-1")
@@ -62,7 +65,9 @@ class MadeUpCluster:
         asyncio.get_running_loop().call_later(pause_s, self.recording.see_leader, node.kind, f"{node.kind}-2")
 
     async def browse(self, stage, load, event, admit):
+        """Let one visit a second stand for all."""
         visits = []
+        self.rates[event] = load.rate_per_s
         async with asyncio.TaskGroup() as group:
             for number in range(int(load.duration_s)):
                 visit = Visit(number, None, "en", 1, "ticket", False, arrived_ns=int(time.monotonic() * 1e9))
@@ -71,11 +76,15 @@ class MadeUpCluster:
                 visits.append(visit)
                 group.create_task(self.serve(visit))
                 await asyncio.sleep(1)
-        return SimpleNamespace(visits=visits, orders=SimpleNamespace(findings=tuple(self.findings)))
+        return SimpleNamespace(visits=visits, failures=list(self.failures))
+
+    async def run_rush(self, stage, rush, admit):
+        await asyncio.sleep(self.rush_s)
+        return SimpleNamespace(failures=list(self.rush_failures), seen_after_s=lambda share: self.rush_s)
 
     async def serve(self, visit):
         outage_s = max(0, self.recovers_s - time.monotonic())
-        await asyncio.sleep(outage_s + 0.2)
+        await asyncio.sleep(outage_s + (0.2 if self.rates["free"] <= self.held_per_s else 2.5))
         visit.result = self.result_in_outage if outage_s else Result.TICKET
         visit.seen_ns = int(time.monotonic() * 1e9) if visit.result is Result.TICKET else 0
 
@@ -89,12 +98,13 @@ def play(monkeypatch, tmp_path):
             asyncio, "to_thread", AsyncMock(side_effect=lambda call, argument: call(argument))
         )
         monkeypatch.setattr(sale, "browse", cluster.browse)
+        monkeypatch.setattr(sale, "run_rush", cluster.run_rush)
         monkeypatch.setattr(sale, "wait_until_ready", AsyncMock())
         monkeypatch.setattr(
             sale, "audit", lambda _: {"verdict": cluster.audit, "commands": 9, "reason": "<differs>"}
         )
-        stage = SimpleNamespace(url="", api_key="", cluster=SimpleNamespace(directory=tmp_path))
-        await sale.Sale(stage, "evt", cluster, cluster.recording).play()
+        stage = SimpleNamespace(url="", api_key="", cluster=None, spool=tmp_path)
+        await sale.Sale(stage, "free", "paid", cluster, cluster.recording).play()
         write_report(cluster.recording, tmp_path)
         return cluster.recording
 
@@ -113,6 +123,16 @@ async def test_slow_recovery_is_reported_for_its_own_fault_and_the_demo_passes(p
     assert recording.verdict.endswith("Phases with a wait above the goal: Kafka leader killed.")
 
 
+@pytest.mark.parametrize(("held_per_s", "rate_per_s", "crowd"), [(100, 50, "10,000"), (30, 25, "5,000")])
+async def test_slow_machine_lowers_the_rate_and_the_rush_and_says_so(play, held_per_s, rate_per_s, crowd):
+    recording = await play(held_per_s=held_per_s)
+    assert recording.rate_per_s == rate_per_s
+    assert (
+        recording.rush == f"Then {crowd} browsers ordered at once, and the last ticket appeared after 30 s."
+    )
+    assert any("too slow" in line for line in recording.log) == (rate_per_s < 50)
+
+
 async def test_recovery_that_never_comes_ends_the_faults_and_fails(play):
     recording = await play(kafka_failover_s=10_000)
     assert verdicts(recording) == ["PASS", "PASS", "FAIL"]
@@ -123,7 +143,8 @@ async def test_recovery_that_never_comes_ends_the_faults_and_fails(play):
     ("behaviour", "reason"),
     [
         ({"result_in_outage": Result.ERROR}, "buyers have no ticket"),
-        ({"findings": (Finding.of("lost", ["reg_1"]),)}, "1 lost, such as: reg_1"),
+        ({"failures": ["1 lost, such as: reg_1"]}, "1 lost, such as: reg_1"),
+        ({"rush_failures": ["7 unanswered"]}, "7 unanswered"),
         ({"audit": "FAIL"}, "the audit failed: &lt;differs&gt;"),
     ],
 )
@@ -133,7 +154,7 @@ async def test_error_page_or_broken_guarantee_fails(play, tmp_path, behaviour, r
 
 
 async def test_order_that_is_lost_during_the_warm_up_fails(play):
-    recording = await play(findings=iter([Finding.of("lost", ["reg_1"])]))  # only the first sale has it
+    recording = await play(failures=iter(["1 lost, such as: reg_1"]))  # only the first sale has it
     assert recording.verdict == "FAIL: 1 lost, such as: reg_1"
 
 
@@ -147,7 +168,8 @@ async def test_report_loads_nothing_and_marks_each_fault_before_its_new_leader(p
 
 
 async def test_live_view_shows_leaders_dead_nodes_figures_and_alerts(play):
-    recording = replace(await play(), alerts={"VeltrixBrokerDown": "firing"}, figures={"undecided": 7.0})
+    recording = await play(rush_s=0)
+    recording = replace(recording, alerts={"VeltrixBrokerDown": "firing"}, figures={"undecided": 7.0})
     console = Console(file=io.StringIO(), width=80)
     console.print(View(PLAN, recording, console).panel())
     text = " ".join(console.file.getvalue().split())
@@ -155,7 +177,7 @@ async def test_live_view_shows_leaders_dead_nodes_figures_and_alerts(play):
         "✗ kafka-1 ★ kafka-2 ● kafka-3",
         "BrokerDown firing",
         "7 undecided",
-        "1.0/s",
+        "2.0/s",
         "0 with an error",
     ):
         assert part in text

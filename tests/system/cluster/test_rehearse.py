@@ -83,6 +83,29 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
         assert all(victim.startswith(Kind.PROCESSING) for victim in result.victims)
 
 
+def test_rush_is_compared_with_one_machine_and_survives_a_killed_decider(cluster):
+    def run(*options):
+        command = [
+            sys.executable,
+            "-m",
+            "veltrix",
+            "cluster",
+            "rehearse",
+            "--json",
+            "--rush",
+            "300",
+            *options,
+        ]
+        done = subprocess.run([*command, "-d", cluster.directory], capture_output=True, check=True)
+        return json.loads(done.stdout)["results"]
+
+    single, control = run("--fault", "nothing")
+    (faulty,) = run("--fault", "processing-kill", "--over", "10")
+    assert (single["fault"], control["fault"], len(faulty["victims"])) == ("one machine", "nothing", 1)
+    assert 0 < single["cpu_ms"] < control["cpu_ms"]
+    assert [result["browsers"] for result in (single, control, faulty)] == [300] * 3
+
+
 def test_clients_outlast_a_cold_start_that_is_longer_than_their_usual_patience(cluster, monkeypatch):
     monkeypatch.setattr("veltrix.lab.rehearsal.rehearse.PATIENCE_S", 1.0)
     result = run_on_fast_loop(run_rehearsal(cluster, "everything-kill", Rehearsal(rate_per_s=24, events=4)))

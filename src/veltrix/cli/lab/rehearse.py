@@ -7,7 +7,7 @@ A rehearsal injects one fault, measures the recovery and checks the invariants. 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, NoReturn
 
 import typer
 
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from veltrix.lab.rehearsal.faults import Fault
     from veltrix.lab.rehearsal.rehearse import Rehearsal
     from veltrix.lab.rehearsal.report import Result
+    from veltrix.lab.rehearsal.rush import Rush
 
 FaultNames = Annotated[
     list[str] | None,
@@ -71,6 +72,21 @@ FitRate = Annotated[
     ),
 ]
 AllowSlow = Annotated[bool, typer.Option("--allow-slow", help="Report missed time goals, but exit with 0.")]
+RushSize = Annotated[
+    int,
+    typer.Option(
+        "--rush",
+        metavar="N",
+        min=0,
+        max=100_000,
+        help="Instead of a steady load, let N browsers order free tickets at once, with early failover.",
+        show_default=False,
+    ),
+]
+RushTime = Annotated[
+    float, typer.Option("--over", metavar="S", min=0, max=3600, help="Spread the rush over S seconds.")
+]
+RushPays = Annotated[bool, typer.Option("--pay", help="Let the rush pay online.")]
 
 cluster_app.command("demo")(demo)
 
@@ -86,6 +102,9 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     fit_rate: FitRate = False,
     allow_slow: AllowSlow = False,
     events: Events = 6,
+    rush: RushSize = 0,
+    over: RushTime = 0.0,
+    pay: RushPays = False,
     processing: Processing = 0,
     early_failover: EarlyFailover = False,
     directory: Directory = DEFAULT_DIRECTORY,
@@ -103,18 +122,21 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     from veltrix.lab.rehearsal import report
     from veltrix.lab.rehearsal.interruptions import run_and_clean_up
     from veltrix.lab.rehearsal.rehearse import Rehearsal
+    from veltrix.lab.rehearsal.rush import Rush
 
     with cluster_errors_as_failures():
-        _check_names(fault or [])
+        _check_options(fault or [], rush=rush, changes_rush=bool(over or pay))
         cluster = _open_cluster(directory.resolve(), profile, hosts, processing)
-        cluster = switch_early_failover(cluster, early_failover)
+        cluster = switch_early_failover(cluster, early_failover or rush > 0)
+        if keep and not cluster.is_running:
+            cluster.up()
+        if rush:
+            _rehearse_rush(cluster, Rush(rush, over, pay), fault or [], repeat, as_json=as_json)
         results_file = cluster.directory / report.RESULTS_FILE
         results = report.read_results(results_file) if more else []
         if not more:
             results_file.unlink(missing_ok=True)
         faults = _select_faults(fault or [], cluster)
-        if keep and not cluster.is_running:
-            cluster.up()
 
         def record_result(result: Result) -> None:
             results.append(result)
@@ -127,12 +149,38 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
             _run_faults(cluster, faults, repeat, rehearsal, record_result, fit_rate=fit_rate),
             clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
         )
+    table = report.markdown(results, remark or _describe_setup(cluster, rate))
+    report.write_markdown(markdown or cluster.directory / "rehearsed.md", table)
+    _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
+
+
+def _describe_setup(cluster: LocalCluster, rate_per_s: float) -> str:
     plan = cluster.plan
     machines = f"{len(plan.hosts)} simulated hosts" if plan.hosts else "one machine"
-    setup_note = remark or f"{machines}, with the profile `{plan.profile}` and {rate:g} buyers a second"
-    markdown_file = markdown or cluster.directory / "rehearsed.md"
-    report.write_markdown(markdown_file, report.markdown(results, setup_note))
-    _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
+    return f"{machines}, with the profile `{plan.profile}` and {rate_per_s:g} buyers a second"
+
+
+def _rehearse_rush(
+    cluster: LocalCluster, rush: Rush, names: Sequence[str], repeat: int, *, as_json: bool
+) -> NoReturn:
+    from dataclasses import asdict
+    from functools import partial
+
+    from veltrix.lab.rehearsal.interruptions import run_and_clean_up
+    from veltrix.lab.rehearsal.rush import FAULTS, rehearse_rushes
+    from veltrix.lab.rehearsal.rush_report import print_table
+
+    faults = [fault for fault in _select_faults(names, cluster) if fault.name in FAULTS]
+    results = run_and_clean_up(
+        rehearse_rushes(cluster, rush, faults, repeat, partial(_print_step, "rush")),
+        clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
+    )
+    has_failed = any(result.failures for result in results)
+    if as_json:
+        print_json({"verdict": "FAIL" if has_failed else "PASS", "results": list(map(asdict, results))})
+    else:
+        print_table(results, console())
+    raise typer.Exit(ExitCode.NEGATIVE if has_failed else ExitCode.OK)
 
 
 def _print_and_exit(results: Sequence[Result], *, as_json: bool, allow_slow: bool) -> None:
@@ -198,10 +246,15 @@ def _open_cluster(directory: Path, profile: ProfileName | None, hosts: int, proc
     return cluster
 
 
-def _check_names(names: Sequence[str]) -> None:
-    """Reject unknown names before starting a cluster."""
+def _check_options(names: Sequence[str], *, rush: int, changes_rush: bool) -> None:
+    """Reject unknown faults and options that do not go together, before starting a cluster."""
     from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
+    from veltrix.lab.rehearsal.rush import FAULTS
 
+    if changes_rush and not rush:
+        raise typer.BadParameter("--over and --pay need --rush")
+    if rush and not set(names) <= set(FAULTS):
+        raise typer.BadParameter(f"a rush supports only the faults {', '.join(FAULTS)}")
     for name in names:
         if name not in FAULTS_BY_NAME:
             raise typer.BadParameter(f"there is no fault {name}; there are {', '.join(FAULTS_BY_NAME)}")

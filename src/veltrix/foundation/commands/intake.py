@@ -33,7 +33,7 @@ _STEPS_YIELDED_MAX: Final = 12
 
 This is about twice the number of steps needed to serve the result pages of one step's registrations.
 """
-OVERDUE_PER_STEP: Final = 200
+OVERDUE_PER_STEP: Final = 100
 """So many overdue requests fill a step with work. More would not start sooner, and would delay responses."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""

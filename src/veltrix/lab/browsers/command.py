@@ -20,7 +20,14 @@ from rich.console import Console
 
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers import checks
-from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, can_measure, expected_mail_count
+from veltrix.lab.browsers.costs import (
+    LocalServer,
+    Lockstep,
+    Meter,
+    ProcessTree,
+    can_measure,
+    expected_mail_count,
+)
 from veltrix.lab.browsers.crowd import Crowd
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.pages import Result
@@ -91,7 +98,7 @@ def on_platform(load: LoadOptions, platform: LocalPlatform, payment: Payment = P
 async def execute(
     options: BrowserOptions,
     progress: ProgressListener | None = None,
-    platform: LocalPlatform | None = None,
+    platform: LocalServer | None = None,
     *,
     in_lockstep: bool = False,
 ) -> BrowserReport:
@@ -112,7 +119,7 @@ async def execute(
         ]
         meter = None
         if platform is not None and can_measure():
-            meter = Meter(ProcessTree(platform.process.pid), platform.spool, load.mail_timeout_s)
+            meter = Meter(ProcessTree(*platform.pids), platform.spool, load.mail_timeout_s)
         lockstep = Lockstep(meter) if meter is not None and in_lockstep else None
         crowd = Crowd(options, events, resolved_targets, tag, lockstep)
         with gc_disabled():

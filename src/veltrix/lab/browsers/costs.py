@@ -10,7 +10,7 @@ from collections import defaultdict, deque
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, Protocol
 
 from veltrix.lab.browsers.browser import Browser, ErrorPage, Site, Step
 from veltrix.lab.browsers.connection import Network
@@ -29,19 +29,31 @@ def can_measure() -> bool:
     return (_PROC / "self" / "status").is_file()
 
 
-class ProcessTree:
-    """A snapshot of a process and its descendants."""
+class LocalServer(Protocol):
+    """An installation on this machine."""
 
-    def __init__(self, root: int) -> None:
+    @property
+    def pids(self) -> Sequence[int]:
+        """The ids of the processes from which all its other processes descend."""
+
+    @property
+    def spool(self) -> Path:
+        """The directory to which it writes its mails."""
+
+
+class ProcessTree:
+    """A snapshot of processes and their descendants."""
+
+    def __init__(self, *roots: int) -> None:
         children = defaultdict(list)
         for path in _PROC.glob("[0-9]*/stat"):
             with suppress(OSError, IndexError):  # the process has exited
                 # The file reads "pid (name) state parent_pid …", and the name may contain spaces.
                 parent_pid = int(path.read_text().rpartition(")")[2].split()[1])
                 children[parent_pid].append(int(path.parent.name))
-        self._pids = [root]
+        self._pids = list(roots)
         for pid in self._pids:
-            self._pids += children[pid]  # the loop also visits the appended children
+            self._pids += set(children[pid]) - set(roots)  # the loop also visits the appended children
 
     def pids_running(self, module: str) -> list[int]:
         """Return the ids of the processes whose command line contains `module`."""

@@ -47,6 +47,15 @@ class BrowserReport:
         return self.orders.verdict
 
     @property
+    def failures(self) -> list[str]:
+        """A description of each failed check."""
+        return [
+            f"{finding.breaches} {finding.check}, such as: {finding.examples[0]}"
+            for finding in self.orders.findings
+            if finding.breaches
+        ]
+
+    @property
     def results(self) -> Counter[Result]:
         """The number of visitors with each result."""
         return Counter(visit.result for visit in self.visits if visit.result is not None)

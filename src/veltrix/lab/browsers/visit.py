@@ -78,6 +78,10 @@ class Visit:
         """Whether the visitor has arrived, has no result yet, and is not at the payment provider."""
         return self.arrived_ns > 0 and self.result is None and len(self.provider_ns) % 2 == 0
 
+    def wait_s(self, until_ns: int) -> float:
+        """Return how long the visitor has waited until this time, without the time at the provider."""
+        return (until_ns - self.arrived_ns - sum(self.provider_ns[1::2]) + sum(self.provider_ns[::2])) / 1e9
+
 
 @dataclass(frozen=True, slots=True)
 class VisitorSettings:

@@ -466,8 +466,9 @@ class LocalCluster:
         )  # such as the initdb of an agent that was stopped during its first start
 
     def end_rehearsal(self) -> None:
-        """Stop a rehearsal's load balancer, and forget its variables."""
-        self._stop_helper(BALANCER)
+        """Stop a rehearsal's load balancers, and forget its variables."""
+        for name in self.registry.find_all(f"{BALANCER}*"):
+            self._stop_helper(name)
         (self.directory / VARIABLES_FILE).unlink(missing_ok=True)
 
     def down(self) -> None:

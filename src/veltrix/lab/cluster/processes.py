@@ -159,6 +159,11 @@ class Registry:
             return None
         return process if process.state else None
 
+    def find_all(self, pattern: str) -> dict[str, Process]:
+        """Return the running processes whose names match the glob pattern, by name."""
+        names = [path.stem for path in self.directory.glob(f"run/{pattern}.json")]
+        return {name: process for name in names if (process := self.find(name))}
+
     def start(
         self,
         name: str,

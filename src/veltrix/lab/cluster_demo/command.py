@@ -21,12 +21,12 @@ from veltrix.lab.cluster.tools import Tools
 from veltrix.lab.cluster_demo import watching
 from veltrix.lab.cluster_demo.recording import Recording
 from veltrix.lab.cluster_demo.report import REPORT_FILE, write_report
-from veltrix.lab.cluster_demo.sale import Sale
+from veltrix.lab.cluster_demo.sale import RUSH_BROWSERS, Sale
 from veltrix.lab.cluster_demo.view import View
 from veltrix.lab.rehearsal.commands import ORGANIZER, new_sign_in_path
 from veltrix.lab.rehearsal.faults import FaultContext
 from veltrix.lab.rehearsal.interruptions import in_thread, run_and_clean_up
-from veltrix.lab.rehearsal.journeys import open_paid_event
+from veltrix.lab.rehearsal.journeys import open_free_event, open_paid_event
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.stage import Stage, set_up_stage
 from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind
@@ -64,11 +64,11 @@ class ClusterDemo:
         recording.note("Early failover of PostgreSQL is on; by default it is off")
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._view.run())]
-            async with set_up_stage(self._cluster, recording.show_progress) as stage:
-                event = await self._open_shop(stage)
+            async with set_up_stage(self._cluster, recording.show_progress, RUSH_BROWSERS) as stage:
+                free_event, paid_event = await self._open_shop(stage)
                 deciders = self._cluster.plan.nodes_of(Kind.PROCESSING)
                 offsets = OffsetWatcher(deciders, interval_s=watching.INTERVAL_S)
-                context = FaultContext(stage.cluster, [partition_of(event)], offsets)
+                context = FaultContext(stage.cluster, [partition_of(free_event)], offsets)
                 watchers = (
                     offsets.watch(),
                     watching.watch_nodes(context, recording),
@@ -77,18 +77,19 @@ class ClusterDemo:
                 )
                 tasks += map(group.create_task, watchers)
                 try:
-                    await self._play(stage, Sale(stage, event, context, recording))
+                    await self._play(stage, Sale(stage, free_event, paid_event, context, recording))
                 finally:
                     for task in tasks:
                         task.cancel()
 
-    async def _open_shop(self, stage: Stage) -> str:
-        """Start the monitoring, open the event, and show their addresses. Return the event's id."""
+    async def _open_shop(self, stage: Stage) -> tuple[str, str]:
+        """Start the monitoring, and show its address. Open a free and a paid event, and return their ids."""
         recording = self._recording
-        recording.announce("Starting the monitoring, and opening an event")
-        problems, _, event = await asyncio.gather(
+        recording.announce("Starting the monitoring, and opening two events")
+        problems, _, free_event, paid_event = await asyncio.gather(
             in_thread(self._monitoring.up, recording.show_progress),
             self._note_sign_in_link(stage),
+            open_free_event(stage, slug="open-day", title="Open day"),
             open_paid_event(stage, slug=_SLUG, title="The show must go on"),
         )
         if problems:
@@ -100,7 +101,7 @@ class ClusterDemo:
         }
         for label, hint in recording.hints.items():
             recording.note(f"{label}: {hint}")
-        return event
+        return free_event, paid_event
 
     async def _note_sign_in_link(self, stage: Stage) -> None:
         """Log a new single-use link, which the live view would break into two lines."""
@@ -119,7 +120,7 @@ class ClusterDemo:
         recording.hints["Kill a node"] = f"{_PROGRAM} cluster kill {broker} -d {DIRECTORY}"
         recording.hints["Revive all"] = f"{_PROGRAM} cluster up -d {DIRECTORY}"
         recording.announce("Passed. Your turn: buy a ticket, and kill a node from another terminal")
-        await sale.sell(recording.rate_per_s)
+        await sale.sell(recording.rate_per_s / 10)  # leaves the cores to the user
         recording.announce("The simulated buyers have left")
         await asyncio.Event().wait()
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from math import inf
 from typing import Final
 
@@ -65,6 +65,9 @@ class Recording:
     alerts: dict[str, str] = field(default_factory=dict)
     """The alerts that are "pending" or "firing"."""
     rate_per_s: float = 0.0
+    """The browsers a second that order free tickets."""
+    rush: str = ""
+    """A sentence with the result of the final rush."""
     visits: list[Visit] = field(default_factory=list)
     phases: list[Phase] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
@@ -108,13 +111,13 @@ class Recording:
         waits_s = defaultdict(list)
         for visit in self.visits:
             if visit.result is Result.TICKET:
-                waits_s[visit.seen_ns // 10**9].append(longest_wait_s([visit]))
+                waits_s[visit.seen_ns // 10**9].append(visit.wait_s(visit.seen_ns))
         return waits_s
 
     def longest_current_wait_s(self) -> float:
         """Return the longest wait so far among the buyers who have no result yet."""
         now_ns = int(time.monotonic() * 1e9)
-        return longest_wait_s([replace(visit, seen_ns=now_ns) for visit in self.visits if visit.is_waiting])
+        return max((visit.wait_s(now_ns) for visit in self.visits if visit.is_waiting), default=0.0)
 
     def row(self, phase: Phase) -> list[str]:
         """Return the `COLUMNS` of a phase. A buyer counts when the ticket appeared, or else on arrival."""

@@ -25,7 +25,9 @@ def write_report(recording: Recording, directory: Path) -> None:
     """Write the `_FILES` of a demo that has ended."""
     from_s = recording.phases[0].from_s
     until_s = min(recording.phases[-1].until_s, time.monotonic())
-    tickets = {second: waits for second, waits in recording.tickets_by_second().items() if second >= from_s}
+    tickets = {
+        second: waits for second, waits in recording.tickets_by_second().items() if from_s <= second < until_s
+    }
     for name in _FILES:
         text = _TEMPLATES.get_template(name).render(
             recording=recording,

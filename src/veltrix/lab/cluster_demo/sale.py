@@ -1,4 +1,5 @@
-"""The plot of the cluster demo: buyers order and pay without a pause, while one leader after another dies.
+"""The plot of the cluster demo: buyers order without a pause while one leader after another dies, and then
+a crowd orders at once.
 
 Killed nodes stay down until the last fault is over. So only a failover can end a wait, and alerts have the
 time to fire.
@@ -9,11 +10,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from veltrix.lab.browsers.pages import Result
-from veltrix.lab.browsers.report import BrowserReport
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.cluster.local import ClusterError
 from veltrix.lab.cluster_demo.recording import LEADERS, Phase, Recording
@@ -22,33 +22,39 @@ from veltrix.lab.rehearsal.commands import audit
 from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, Fault, FaultContext
 from veltrix.lab.rehearsal.journeys import browse, fit_rate, longest_wait_s
 from veltrix.lab.rehearsal.rehearse import wait_until_ready
+from veltrix.lab.rehearsal.rush import Rush, run_rush
 from veltrix.lab.rehearsal.stage import PATIENCE_S, Stage
 
 _FAULTS: Final = ("processing-kill", "kafka-leader-kill", "etcd-leader-kill", "postgres-node-kill")
-_RATE_MAX_PER_S: Final = 3.0
+_RATE_MAX_PER_S: Final = 50.0
+_PAYING_PER_S: Final = 1.0
+RUSH_BROWSERS: Final = 10_000
 _TRIAL_S: Final = 6.0
-_CALM_S: Final = 12.0
+_CALM_S: Final = 10.0
 """How long the sale goes on between a recovery and the next fault."""
 _SALE_MAX_S: Final = 1800.0
-_ALERTS_END_S: Final = 20.0
-"""Time for a scrape and an evaluation of the rules. Alerts about the last hour fire for longer."""
 _POLL_S: Final = 0.2
 
 
 class Sale:
-    """Sells the tickets of one event, and writes what happens into the recording."""
+    """Sells the tickets of a free and a paid event, and writes what happens into the recording."""
 
-    def __init__(self, stage: Stage, event: str, context: FaultContext, recording: Recording) -> None:
+    def __init__(
+        self, stage: Stage, free_event: str, paid_event: str, context: FaultContext, recording: Recording
+    ) -> None:
         self._stage = stage
-        self._event = event
+        self._free_event = free_event
+        self._paid_event = paid_event
         self._context = context
         self._recording = recording
         self._is_open = False
 
     async def play(self) -> None:
-        """Choose a load, sell through all faults, and record the verdict."""
+        """Choose a load, sell through all faults, let the crowd in, and record the verdict."""
         recording = self._recording
         recording.rate_per_s = await fit_rate(_RATE_MAX_PER_S, self._trial, recording.announce)
+        if recording.rate_per_s < _RATE_MAX_PER_S:
+            recording.note(f"This machine is too slow for {_RATE_MAX_PER_S:g} a second, so the load is lower")
         selling = asyncio.create_task(self.sell(recording.rate_per_s))
         try:
             await self._play_phases()
@@ -56,26 +62,33 @@ class Sale:
             await _wait_for("the last buyers", lambda: all(visit.result for visit in recording.visits))
             recording.phases[-1].until_s = time.monotonic()
             recording.announce("Checking every order and mail")
-            self._record_findings(await selling)
+            await selling
+            await self._play_rush()
         except ClusterError as error:
             recording.failures.append(str(error))
         finally:
             selling.cancel()
         await self._judge()
 
-    async def sell(self, rate_per_s: float, duration_s: float = _SALE_MAX_S) -> BrowserReport:
-        """Let buyers arrive, and then check their orders and mails."""
+    async def sell(self, rate_per_s: float, duration_s: float = _SALE_MAX_S) -> list[Visit]:
+        """Let buyers arrive for both events, and then check their orders and mails."""
         load = LoadOptions(
             url=self._stage.url,
             api_key=self._stage.api_key,
-            rate_per_s=rate_per_s,
             duration_s=duration_s,
             patience_s=PATIENCE_S,
             mail_timeout_s=PATIENCE_S,
-            spools=(self._stage.cluster.directory / "spool",),
+            spools=(self._stage.spool,),
         )
         self._is_open = True
-        return await browse(self._stage, load, self._event, admit=self._admit)
+        reports = await asyncio.gather(
+            *(
+                browse(self._stage, replace(load, rate_per_s=per_s), event, admit=self._admit)
+                for event, per_s in ((self._free_event, rate_per_s), (self._paid_event, _PAYING_PER_S))
+            )
+        )
+        self._recording.failures += [failure for report in reports for failure in report.failures]
+        return [visit for report in reports for visit in report.visits]
 
     def _admit(self, visit: Visit) -> bool:
         if self._is_open:
@@ -83,20 +96,23 @@ class Sale:
         return self._is_open
 
     async def _trial(self, rate_per_s: float) -> float:
-        report = await self.sell(rate_per_s, _TRIAL_S)
-        self._record_findings(report)
-        return longest_wait_s(report.visits)
+        return longest_wait_s(await self.sell(rate_per_s, _TRIAL_S))
 
-    def _record_findings(self, report: BrowserReport) -> None:
-        self._recording.failures += [
-            f"{finding.breaches} {finding.check}, such as: {finding.examples[0]}"
-            for finding in report.orders.findings
-            if finding.breaches
-        ]
+    async def _play_rush(self) -> None:
+        recording = self._recording
+        browsers = round(RUSH_BROWSERS * recording.rate_per_s / _RATE_MAX_PER_S)
+        recording.announce(f"{browsers:,} browsers order at once")
+        self._is_open = True
+        report = await run_rush(self._stage, Rush(browsers), self._admit)
+        recording.failures += report.failures
+        recording.rush = (
+            f"Then {browsers:,} browsers ordered at once, and the last ticket appeared after "
+            f"{report.seen_after_s(1.0):.0f} s."
+        )
 
     async def _play_phases(self) -> None:
         recording = self._recording
-        recording.announce(f"Selling to {recording.rate_per_s:g} buyers a second, without a fault")
+        recording.announce(f"{recording.rate_per_s:g} browsers a second order free tickets, and a few pay")
         self._begin("No fault")
         await self._wait_for_tickets()
         for name in _FAULTS:
@@ -105,10 +121,6 @@ class Sale:
         self._begin("Nodes restarted")
         await wait_until_ready(self._stage.cluster)
         recording.announce("All nodes are back")
-        with suppress(ClusterError):
-            await _wait_for(
-                "the alerts' end", lambda: "firing" not in recording.alerts.values(), _ALERTS_END_S
-            )
 
     async def _survive(self, fault: Fault) -> None:
         recording = self._recording
@@ -159,9 +171,9 @@ class Sale:
                 recording.verdict += f" Phases with a wait above the goal: {', '.join(slow)}."
 
 
-async def _wait_for(what: str, has_happened: Callable[[], bool], timeout_s: float = PATIENCE_S) -> None:
-    deadline_s = time.monotonic() + timeout_s
+async def _wait_for(what: str, has_happened: Callable[[], bool]) -> None:
+    deadline_s = time.monotonic() + PATIENCE_S
     while not has_happened():
         if time.monotonic() > deadline_s:
-            raise ClusterError(f"still waiting for {what} after {timeout_s:.0f} s")
+            raise ClusterError(f"still waiting for {what} after {PATIENCE_S:.0f} s")
         await asyncio.sleep(_POLL_S)

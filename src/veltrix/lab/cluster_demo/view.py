@@ -66,7 +66,8 @@ class View:
         for *cells, verdict in map(recording.row, recording.phases):
             table.add_row(*cells, Text(verdict, VERDICT_STYLES[verdict]))
         self.print_log()
-        self._console.print(table, Text(recording.verdict, "red" if recording.failures else "green"))
+        verdict_style = "red" if recording.failures else "green"
+        self._console.print(table, recording.rush, Text(recording.verdict, verdict_style), sep="\n")
 
     def panel(self) -> Panel:
         """Return the live view, which fits a terminal of 80 by 24."""
@@ -114,8 +115,9 @@ class View:
             f"[{'bold red' if state == 'firing' else 'yellow'}]{name.removeprefix('Veltrix')} {state}[/]"
             for name, state in recording.alerts.items()
         )
-        grid.add_row("Tickets", f"[green]{_bars(counts)}[/] {sum(counts[-_RECENT_S:]) / _RECENT_S:5.1f}/s")
-        grid.add_row("Longest wait", f"[yellow]{_bars(longest_s)}[/] {wait_s:5.1f} s")
+        ticket_bars = _bars(counts, recording.rate_per_s / 4 or 1)
+        grid.add_row("Tickets", f"[green]{ticket_bars}[/] {sum(counts[-_RECENT_S:]) / _RECENT_S:5.1f}/s")
+        grid.add_row("Longest wait", f"[yellow]{_bars(longest_s, 1)}[/] {wait_s:5.1f} s")
         grid.add_row("Buyers", f"{served:,} with a ticket, {under_way} ordering, {failed} with an error")
         grid.add_row(
             "Prometheus", ", ".join(f"{value:.0f} {unit}" for unit, value in recording.figures.items())
@@ -123,6 +125,6 @@ class View:
         grid.add_row("Alerts", ", ".join(alerts) or "none")
 
 
-def _bars(values: Sequence[float]) -> str:
+def _bars(values: Sequence[float], step: float) -> str:
     """Draw a bar for each value. The scale is fixed, so that a peak does not flatten the other bars."""
-    return "".join(_BARS[min(ceil(value), len(_BARS) - 1)] for value in values)
+    return "".join(_BARS[min(ceil(value / step), len(_BARS) - 1)] for value in values)

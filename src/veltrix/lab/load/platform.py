@@ -77,6 +77,10 @@ class LocalPlatform:
         return platform
 
     @property
+    def pids(self) -> Sequence[int]:
+        return [self.process.pid]
+
+    @property
     def spool(self) -> Path:
         """The directory to which the platform writes its mails."""
         return self.data / "spool"

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Final
 
@@ -23,6 +24,14 @@ _TRIAL_WAIT_MAX_S: Final = WAIT_GOAL_S / 2
 _CAPACITY: Final = 100_000
 _TIME_ON_PAYMENT_PAGE_S: Final = 2.0
 _BROWSER_TIMEOUT_S: Final = 90.0
+
+
+async def open_free_event(stage: Stage, **changes: object) -> str:
+    """Open an event with free tickets, and return its id."""
+    ticket_types = [{"key": "ticket", "title": "Ticket", "pools": ["seats"]}]
+    return await stage.shop().open_event(
+        _CAPACITY, categories=ticket_types, payment=None, refund_steps=[], **changes
+    )
 
 
 async def open_paid_event(stage: Stage, **changes: object) -> str:
@@ -48,6 +57,13 @@ async def browse(
         timeout_s=_BROWSER_TIMEOUT_S,
         gaps=Gaps.UNIFORM,  # exponential gaps are often long enough to hide a failover
     )
+    async with paying(stage) as pay:
+        return await execute(BrowserOptions(load=load, reloads=0.0, pay=pay, admit=admit), progress)
+
+
+@asynccontextmanager
+async def paying(stage: Stage) -> AsyncIterator[Callable[[str], Awaitable[str]]]:
+    """Yield the function with which browsers pay at the stage's provider."""
     webhooks: list[asyncio.Task[None]] = []
 
     async def pay(page_url: str) -> str:
@@ -56,7 +72,7 @@ async def browse(
         return stage.provider.checkout_at(page_url).form["success_url"]
 
     try:
-        return await execute(BrowserOptions(load=load, reloads=0.0, pay=pay, admit=admit), progress)
+        yield pay
     finally:
         for webhook in webhooks:
             webhook.cancel()
@@ -82,7 +98,7 @@ async def fit_rate(
 
 def longest_wait_s(visits: Sequence[Visit]) -> float:
     """Return the longest time that one person waited for Veltrix, from the event's page to the ticket."""
-    return max((sum(end_s - start_s for start_s, end_s in _waits(visit)) for visit in visits), default=0.0)
+    return max((visit.wait_s(visit.seen_ns) for visit in visits if visit.seen_ns), default=0.0)
 
 
 def wait_after_s(visits: Sequence[Visit], recovered_s: float) -> float:

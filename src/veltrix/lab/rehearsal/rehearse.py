@@ -233,7 +233,6 @@ def _load_options(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[
     cluster = stage.cluster
     fault_duration_s = fault.duration_s
     urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
-    mail_directories = tuple({cluster.directory / "spool"})
     rate_per_s = rehearsal.rate_per_s / rehearsal.events
     duration_s = rehearsal.warm_up_s + fault_duration_s + rehearsal.cool_down_s
     people = rate_per_s * duration_s
@@ -257,7 +256,7 @@ def _load_options(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[
             timeout_s=_REQUEST_TIMEOUT_S,
             wait_s=_DECISION_WAIT_S,
             patience_s=fault_duration_s + PATIENCE_S + (_COLD_START_S if fault.is_total_outage else 0),
-            spools=mail_directories,
+            spools=(stage.spool,),
             mail_timeout_s=_MAIL_TIMEOUT_S,
         )
 

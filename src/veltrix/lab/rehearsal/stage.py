@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
+from math import ceil
+from pathlib import Path
 from typing import Final
 
 import httpx2
@@ -23,6 +25,8 @@ from veltrix.ops.setup.cluster_files.generator import TEMPLATES
 from veltrix.ops.setup.cluster_files.topology import Kind
 
 PATIENCE_S: Final = 120.0
+_BROWSERS_PER_BALANCER: Final = 9_000
+"""Each browser takes two of a load balancer's open files, of which a process may have only 20,000."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,15 +39,25 @@ class Stage:
     provider: Provider
     client: httpx2.AsyncClient
 
+    @property
+    def pids(self) -> Sequence[int]:
+        cluster = self.cluster
+        servers = filter(None, map(cluster.postmaster, cluster.plan.nodes_of(Kind.POSTGRES)))
+        return [process.pid for process in (*cluster.registry.find_all("*").values(), *servers)]
+
+    @property
+    def spool(self) -> Path:
+        return self.cluster.directory / "spool"
+
     def shop(self, patience_s: float = PATIENCE_S) -> Shop:
         return Shop(self.client, [self.url], self.api_key, patience_s)
 
 
 @asynccontextmanager
 async def set_up_stage(
-    cluster: LocalCluster, report_status: StatusCallback = lambda text: None
+    cluster: LocalCluster, report_status: StatusCallback = lambda text: None, browsers: int = 1
 ) -> AsyncIterator[Stage]:
-    """Yield a `Stage`.
+    """Yield a `Stage` for this many browsers at a time.
 
     If the cluster runs, its registration nodes are restarted to use the stage, and again on exit. Otherwise
     the cluster is started, and the caller must stop it.
@@ -52,7 +66,7 @@ async def set_up_stage(
     async with AsyncExitStack() as stack:
         stack.callback(cluster.end_rehearsal)
         cluster.create_test_hosts()  # the provider listens at the test hosts' gateway
-        url = _start_load_balancer(cluster)
+        url = _start_load_balancers(cluster, ceil(browsers / _BROWSERS_PER_BALANCER))
         client = await stack.enter_async_context(httpx2.AsyncClient(trust_env=False))
         provider = await stack.enter_async_context(
             running_provider(cluster.plan.gateway, client, f"{url}/payment-notices/stripe/{ORGANIZER}")
@@ -77,8 +91,11 @@ async def set_up_stage(
         yield stage
 
 
-def _start_load_balancer(cluster: LocalCluster) -> str:
-    """Start HAProxy with production's health checks and timeouts, and return its URL."""
+def _start_load_balancers(cluster: LocalCluster, count: int) -> str:
+    """Start HAProxy with production's health checks and timeouts, and return its URL.
+
+    All processes listen on one port, and Linux spreads the connections over them.
+    """
     address = f"{LOOPBACK}:{cluster.plan.spare_ports(1)[0]}"
     servers = [f"{node.name} {node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
     configuration = cluster.directory / "run" / "haproxy.cfg"
@@ -87,5 +104,6 @@ def _start_load_balancer(cluster: LocalCluster) -> str:
         TEMPLATES.get_template("balancer.cfg.j2").render(address=address, servers=servers), encoding="utf-8"
     )
     command = [str(cluster.tools.haproxy()), "-f", str(configuration)]
-    cluster.registry.start(BALANCER, command, cluster.directory)
+    for number in range(count):
+        cluster.registry.start(f"{BALANCER}-{number + 1}", command, cluster.directory)
     return f"http://{address}"

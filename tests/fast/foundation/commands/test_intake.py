@@ -10,8 +10,6 @@ from veltrix.domain import limits
 from veltrix.foundation.commands.intake import OVERDUE_PER_STEP, Intake, Stage
 
 WORK_S = 0.001
-SLACK_S = 2 * len(Stage) * OVERDUE_PER_STEP * WORK_S
-"""Two steps of the event loop, which are as long as they can get."""
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -41,6 +39,8 @@ async def test_no_request_waits_beyond_the_limit_and_orders_keep_their_order(see
         await asyncio.sleep(0)
 
     assert max(waits_s[Stage.ARRIVAL]) >= limits.INTAKE_WAIT_MAX_S, "the load is too low for this test"
+    longest_step_s = step_s + len(Stage) * OVERDUE_PER_STEP * WORK_S
     for stage in Stage:
-        assert max(waits_s[stage]) <= limits.INTAKE_WAIT_MAX_S + SLACK_S + 2 * step_s, stage
+        late_steps = 4 if stage is Stage.ORDER else 2  # in each queue, one to be released and one to resume
+        assert max(waits_s[stage]) <= limits.INTAKE_WAIT_MAX_S + late_steps * longest_step_s, stage
     assert all(numbers == sorted(numbers) for numbers in started.values())
