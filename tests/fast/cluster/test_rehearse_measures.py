@@ -16,6 +16,7 @@ import pytest
 from typer.testing import CliRunner
 
 from veltrix.cli.lab.rehearse import cluster_app
+from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.calibration.machine import read_recovery_times
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.processes import Registry
@@ -253,8 +254,8 @@ def test_waits_exclude_time_on_payment_provider_page():
 
     `wait_after_s` counts only the remainder of a wait that is in progress when the cluster recovers.
     """
-    payer = SimpleNamespace(arrived_ns=1e9, provider_ns=(22e9, 30e9), seen_ns=31e9)
-    latecomer = SimpleNamespace(arrived_ns=40e9, provider_ns=(), seen_ns=41e9)
+    payer = Visit(0, None, "en", 1, "ticket", False, arrived_ns=1e9, provider_ns=(22e9, 30e9), seen_ns=31e9)
+    latecomer = Visit(1, None, "en", 1, "ticket", False, arrived_ns=40e9, provider_ns=(), seen_ns=41e9)
     assert longest_wait_s([payer, latecomer]) == 22
     assert [wait_after_s([payer, latecomer], recovered_s) for recovered_s in (20, 25, 30)] == [2, 0, 1]
 

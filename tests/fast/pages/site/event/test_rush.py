@@ -11,10 +11,12 @@ from __future__ import annotations
 import asyncio
 import gc
 from collections import Counter
+from unittest.mock import AsyncMock
 
 import pytest
 
 from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
+from veltrix.domain import limits
 from veltrix.foundation.commands.intake import Intake, Stage
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.site.event.queue_page import QueuedRegistrationOperations
@@ -147,3 +149,16 @@ async def test_returning_visitors_and_other_events_do_not_wait_behind_new_arriva
             *(get("file", "/r/worker.js") for _ in range(20)),
         )
         assert set(answered[-100:]) == {"arrival"}
+
+
+async def test_seat_polls_read_the_event_once_a_second(monkeypatch):
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
+        queries = platform.service.foundation.ports.queries
+        monkeypatch.setattr(queries, "event", AsyncMock(side_effect=queries.event))
+        for _ in range(100):
+            await platform.public.get(f"/seats/{event}")
+        assert queries.event.await_count == 1
+        await post_order(platform, event, "Ada")
+        await asyncio.sleep(limits.CHECKOUT_VIEW_FRESH_S)
+        assert (await platform.public.get(f"/seats/{event}")).json()["pools"][0]["free"] == 2
