@@ -8,7 +8,7 @@ from veltrix.adapters.etcd.inspection import Inspection
 from veltrix.ops.setup.cluster_files import postgres
 
 
-def patroni_of(version="4.1.5", members=3, **settings):
+def patroni_of(version="4.1.6", members=3, **settings):
     """Return Patroni's etcd entries, based on the local cluster's settings with overrides."""
     config = postgres.shared_settings() | settings
     entries = {"/service/veltrix/config": json.dumps(config).encode(), "/service/veltrix/leader": b"pg-1"}
