@@ -13,6 +13,7 @@ from veltrix.cli.cluster_hosts import (
     DEFAULT_DIRECTORY,
     ClusterDirectory,
     Hosts,
+    announce_early_failover,
     check_certificate,
     copy_reminder,
     warn_of_omitted_mails,
@@ -136,6 +137,8 @@ def _deployment(
         except PlaybookFailed:
             remedy = "remove the cause that is shown above, and repeat the command"
             raise Failure("the command stopped before its end", remedy) from None
+        finally:
+            announce_early_failover(directory, inputs)
 
 
 def _report(as_json: bool, *lines: str) -> None:

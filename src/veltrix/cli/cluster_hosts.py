@@ -49,6 +49,7 @@ def generate(
     credentials = open_credentials(directory)
     credentials.discard_certificates()
     archives = [str(path) for path in write_archives(directory, inputs)]
+    announce_early_failover(directory, inputs)
     if inputs.public_certificate is None and read_acme_account(credentials.directory) is None:
         warn(f"Browsers will not trust the site until {directory / PUBLIC_CERTIFICATE} has its certificate.")
     warn_of_omitted_mails(inputs)
@@ -60,6 +61,18 @@ def generate(
 
 def copy_reminder(directory: Path) -> str:
     return f"Keep a private copy of {directory}, apart from the backups, which are unreadable without it."
+
+
+def announce_early_failover(directory: Path, inputs: Inputs) -> None:
+    """Say so if this command has added the default of a new cluster to the operator's file."""
+    from veltrix.cli.common.output import warn
+    from veltrix.ops.setup.cluster_files.inputs import DEPLOYMENT_FILE, HOSTS_FILE
+
+    if inputs.adds_early_failover and (directory / HOSTS_FILE).exists():
+        warn(
+            f"Added early_failover = true to {directory / DEPLOYMENT_FILE}, so that a lost primary is "
+            "replaced within seconds. See docs/operators/early-failover.md."
+        )
 
 
 def warn_of_omitted_mails(inputs: Inputs) -> None:

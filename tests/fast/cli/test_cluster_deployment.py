@@ -1,5 +1,6 @@
 """Tests what `veltrix cluster deploy` and the routine commands do before Ansible runs."""
 
+import tarfile
 import zipfile
 from pathlib import Path
 
@@ -16,6 +17,7 @@ pytestmark = pytest.mark.extended
 
 PACKAGE = f"veltrix-{veltrix.__version__}-py3-none-any.whl"
 DEPLOY = ("deploy", *NAMES, "--package", PACKAGE)
+ADDED = "Added early_failover = true to cluster/deployment.toml"
 
 
 class Operator:
@@ -24,6 +26,7 @@ class Operator:
     def __init__(self, directory, run):
         self.directory, self._run = directory, run
         self.playbooks, self.failing = [], None
+        self.settings = directory / "deployment.toml"
 
     def run(self, *arguments):
         result = self._run("cluster", *arguments)
@@ -33,6 +36,10 @@ class Operator:
         self.playbooks.append(playbook)
         if playbook == self.failing:
             raise PlaybookFailed
+
+    def has_fence(self):
+        with tarfile.open(self.directory / f"{NAMES[0]}.tar") as archive:
+            return "etc/veltrix/postgres/pre_promote.py" in archive.getnames()
 
     def supply_certificate(self, name, days):
         authority = credentials.Credentials(self.directory.with_name("authority"))
@@ -70,6 +77,7 @@ def test_bad_certificate_stops_a_deployment_but_no_recovery(operator, name, days
 @pytest.mark.parametrize("name", [PUBLIC_NAME, "*.example.org"])
 def test_valid_certificate_is_accepted(operator, name):
     operator.supply_certificate(name, 90)
+    operator.settings.write_text("early_failover = true")
     assert operator.run(*DEPLOY) == (0, "")
 
 
@@ -94,7 +102,52 @@ def test_mistyped_host_can_be_corrected(operator):
     operator.failing = "inspect"
     assert operator.run("deploy", "a.intrenal", *DEPLOY[2:])[0] == 3
     operator.failing = None
+    assert operator.run(*DEPLOY)[0] == 0
+
+
+@pytest.mark.parametrize("command", [DEPLOY, (*DEPLOY, "--install-only"), ("generate", *NAMES, "--json")])
+def test_new_cluster_gets_early_failover_and_the_command_says_so_once(operator, command):
+    for is_new in (True, False):
+        code, note = operator.run(*command)
+        assert (code, ADDED in note) == (0, is_new)
+        assert operator.settings.read_text() == "early_failover = true\n"
+        assert operator.has_fence()
+
+
+@pytest.mark.parametrize(
+    "content",
+    [b'ssh_user = "admin"', b"# early_failover = false", b"\xef\xbb\xbfearly_failover_silence_s = 3\r\n"],
+)
+def test_default_is_added_after_the_operators_own_settings(operator, content):
+    operator.settings.write_bytes(content)
+    assert ADDED in operator.run(*DEPLOY)[1]
+    assert operator.settings.read_bytes().startswith(content)
+    assert operator.run("deploy") == (0, "")
+    assert operator.has_fence()
+
+
+@pytest.mark.parametrize(
+    ("text", "is_on"), [("early_failover=true", True), ('"early_failover" = false', False)]
+)
+def test_new_cluster_keeps_the_operators_choice(operator, text, is_on):
+    operator.settings.write_text(text)
     assert operator.run(*DEPLOY) == (0, "")
+    assert (operator.settings.read_text(), operator.has_fence()) == (text, is_on)
+
+
+@pytest.mark.parametrize("command", [("deploy",), ("generate",), ("patch",), ("replace", NAMES[0])])
+def test_existing_cluster_without_the_setting_stays_without_early_failover(operator, command):
+    operator.run(*DEPLOY)
+    operator.settings.unlink()
+    assert operator.run(*command) == (0, "")
+    assert (operator.settings.exists(), operator.has_fence()) == (False, False)
+
+
+@pytest.mark.parametrize(("failing", "is_added"), [("inspect", False), ("deploy", True)])
+def test_failed_command_names_the_default_if_it_has_added_it(operator, failing, is_added):
+    operator.failing = failing
+    code, error = operator.run(*DEPLOY)
+    assert (code, ADDED in error, operator.settings.exists()) == (3, is_added, is_added)
 
 
 def test_interrupted_change_goes_on_with_the_same_passwords(operator):

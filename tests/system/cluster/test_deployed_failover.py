@@ -1,4 +1,4 @@
-"""Loses the primary's host during an update to early failover, after it, and after going back to 1.1.0."""
+"""Loses the primary's host in a new cluster, during and after updates, and after going back."""
 
 import asyncio
 import json
@@ -20,34 +20,40 @@ from tests.support.cluster.releases import RELEASES, check_out
 from tests.support.docs.server.debian import debian
 from tests.support.docs.server.wheel import build_wheel
 from veltrix.app.failover.keys import RELEASE
+from veltrix.app.failover.state import PATRONI_VERSION
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 
 SETTING = "\nearly_failover = true\n"
+WITH_PATRONI_4_1_5 = "67cc7e16"
+"""The commit of release 1.2.0."""
+PATRONI = "/opt/patroni/bin/patroni"
 UPDATE = "Update Veltrix or its settings"
 
 
 @asynccontextmanager
-async def site_with_release(tools, monkeypatch):
-    """Yield a site with empty hosts. Its folder `released` has the package of 1.1.0, unpacked in `lib`."""
-    with TemporaryDirectory(prefix="veltrix-test-hosts-", dir="/var/tmp") as path:
-        directory = Path(path)
-        checkout = check_out(RELEASES["1.1.0"], directory / "released", ".")
-        shutil.unpack_archive(build_wheel(checkout, checkout), checkout / "lib", "zip")
-        with debian(directory / "debian", "trixie", EMPTY_HOST) as image:
-            async with (
-                prepared_site(directory, image) as site,
-                deployable(site, tools, monkeypatch) as mirror,
-            ):
+async def empty_hosts(tools, monkeypatch, release=None):
+    """Yield a site. Its folder `released` has the package of the commit `release`, unpacked in `lib`."""
+    with (
+        TemporaryDirectory(prefix="veltrix-test-hosts-", dir="/var/tmp") as path,
+        debian(Path(path, "debian"), "trixie", EMPTY_HOST) as image,
+    ):
+        async with prepared_site(Path(path), image) as site, deployable(site, tools, monkeypatch) as mirror:
+            if release:
+                checkout = check_out(release, Path(path, "released"), ".")
+                shutil.unpack_archive(build_wheel(checkout, checkout), checkout / "lib", "zip")
                 mirror.publish_python_packages("3.13", checkout)
-                yield site
+            yield site
 
 
 async def deploy_release(site):
     await site.shell(
         f"PYTHONPATH=$PWD/released/lib veltrix cluster deploy {' '.join(NAMES)} --package released/*.whl"
     )
-    assert (await site.shell("on_all veltrix --version")).count("1.1.0") == len(NAMES)
+
+
+async def count_hosts_with(site, version, program="veltrix"):
+    return (await site.shell(f"on_all {program} --version")).count(version)
 
 
 def set_early_failover(site, *, is_on):
@@ -61,6 +67,10 @@ async def patroni_members(site):
 
 async def count_fenced_hosts(site):
     return sum("Tags" in member for member in await patroni_members(site))
+
+
+async def doctor(site):
+    return " ".join((await site.shell("on_one veltrix doctor")).split())
 
 
 async def lose_primary(sale):
@@ -93,9 +103,48 @@ async def wait_until_armed(sale):
     await sale.until(lambda: all(map(is_armed, NAMES)), "early failover is suspended")
 
 
-async def test_election_is_early_only_while_all_hosts_have_the_fence(engine_tools, monkeypatch):
-    async with site_with_release(engine_tools, monkeypatch) as site:
+async def test_new_cluster_replaces_its_primary_early_without_a_setting(engine_tools, monkeypatch):
+    async with empty_hosts(engine_tools, monkeypatch) as site:
+        await site.follow("Deploy")
+        assert "Added early_failover = true" in site.outputs[-1]
+        sale = await open_sale(site)
+        await wait_until_armed(sale)
+        assert "early failover would replace it" in await doctor(site)
+        assert await lose_primary(sale) == "early"
+        await sale.assert_works()
+
+
+async def test_early_failover_is_suspended_while_an_update_replaces_patroni(engine_tools, monkeypatch):
+    async with empty_hosts(engine_tools, monkeypatch, WITH_PATRONI_4_1_5) as site:
+        set_early_failover(site, is_on=True)
         await deploy_release(site)
+        sale = await open_sale(site)
+        await wait_until_armed(sale)
+
+        async with sale.while_people_buy():
+            await update_only_the_standbys(site)
+        assert await count_hosts_with(site, PATRONI_VERSION, PATRONI) == 2
+        assert await count_fenced_hosts(site) == len(NAMES)
+        assert await lose_primary(sale) == "ordinary"
+
+        await site.follow(UPDATE)
+        assert await count_hosts_with(site, PATRONI_VERSION, PATRONI) == len(NAMES)
+        await wait_until_armed(sale)
+        assert await lose_primary(sale) == "early"
+
+        set_early_failover(site, is_on=False)
+        await site.follow(UPDATE)
+        assert "early failover is off" in await doctor(site)
+        await deploy_release(site)
+        assert await count_hosts_with(site, "4.1.5", PATRONI) == len(NAMES)
+        assert await count_fenced_hosts(site) == 0
+        await sale.assert_works()
+
+
+async def test_election_is_early_only_while_all_hosts_have_the_fence(engine_tools, monkeypatch):
+    async with empty_hosts(engine_tools, monkeypatch, RELEASES["1.1.0"]) as site:
+        await deploy_release(site)
+        assert await count_hosts_with(site, "1.1.0") == len(NAMES)
         await site.shell("on_one veltrix cluster settings set processing.rules_version=14")
         sale = await open_sale(site)
 
@@ -110,6 +159,7 @@ async def test_election_is_early_only_while_all_hosts_have_the_fence(engine_tool
 
         set_early_failover(site, is_on=False)
         await deploy_release(site)
+        assert await count_hosts_with(site, "1.1.0") == len(NAMES)
         assert await count_fenced_hosts(site) == 0
         assert await lose_primary(sale) == "ordinary"
         assert await site.shell("on_all 'systemctl is-active veltrix-failover || :'") == "inactive\n" * 3

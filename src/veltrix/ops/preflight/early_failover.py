@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from veltrix.config import Config
+from veltrix.domain import limits
 from veltrix.ops.findings import CheckResult, ok, warning
 from veltrix.ports.errors import PortError
 
@@ -34,9 +35,13 @@ async def _read_state(config: Config) -> ClusterState:
 
 
 def judge_early_failover(state: ClusterState) -> list[CheckResult]:
-    """Return nothing for a cluster without the setting."""
+    """Return nothing unless Patroni has the nodes that early failover needs. Having it off is a choice."""
     from veltrix.app.problems.failover import diagnose_suspension
 
     if suspension := diagnose_suspension(state):
         return [warning(_NAME, suspension.problem, suspension.remedy)]
-    return [ok(_NAME, "early failover would replace it within seconds")] if state.has_early_failover else []
+    if state.has_early_failover:
+        return [ok(_NAME, "early failover would replace it within seconds")]
+    if len(state.members) != limits.EARLY_FAILOVER_NODES:
+        return []
+    return [ok(_NAME, f"early failover is off, so losing it pauses sales for over {state.settings.ttl} s")]

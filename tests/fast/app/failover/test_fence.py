@@ -7,6 +7,7 @@ import pytest
 from tests.support.failover.doubles import LEASE, Etcd, Node, Servers, standby
 from veltrix.app.failover.fence import Fence
 from veltrix.app.failover.keys import CONFIG, DEPOSED, LEADER, MEMBERS, PERMIT, WATCHERS
+from veltrix.app.failover.state import ClusterState
 from veltrix.app.problems.failover import FailoverCheck
 from veltrix.ops.preflight.early_failover import judge_early_failover
 from veltrix.ports.errors import Unavailable
@@ -149,4 +150,15 @@ async def test_doctor_names_a_suspension_at_once_and_the_alert_after_half_an_hou
         )
     for name in "abc":
         etcd.update(MEMBERS + name, tags={})
-    assert await reports_after(60) == ([], [])
+    assert await reports_after(60) == (["OK"], [])
+
+
+def test_doctor_says_in_one_line_without_a_warning_that_early_failover_is_off(etcd):
+    for name in "abc":
+        etcd.update(MEMBERS + name, tags={})
+    (result,) = judge_early_failover(etcd.state)
+    assert (result.state.name, result.said.partition(",")[0]) == ("OK", "early failover is off")
+
+
+def test_doctor_omits_early_failover_where_patroni_does_not_use_this_etcd():
+    assert judge_early_failover(ClusterState([])) == []

@@ -20,6 +20,7 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
 
     ssh_user: str = "root"
     trusted_networks: tuple[str, ...] = ()
+    # A new cluster's file gets the value true, so that existing clusters keep their choice.
     early_failover: bool = False
     early_failover_silence_s: Annotated[
         float, Meta(ge=limits.EARLY_FAILOVER_SILENCE_MIN_S, le=limits.EARLY_FAILOVER_SILENCE_MAX_S)

@@ -14,7 +14,7 @@ from veltrix.adapters.master_key import create_master_key
 from veltrix.ops.setup.cluster_files import early_failover, monitoring
 from veltrix.ops.setup.cluster_files.credentials import IDENTITY_FILE, Credentials, Files
 from veltrix.ops.setup.cluster_files.generator import OWNER, TEMPLATES, Generator, merge_settings
-from veltrix.ops.setup.cluster_files.inputs import HOSTS_FILE, PUBLIC_CERTIFICATE, Inputs
+from veltrix.ops.setup.cluster_files.inputs import PUBLIC_CERTIFICATE, Inputs, record_cluster
 from veltrix.ops.setup.cluster_files.kafka import cluster_id
 from veltrix.ops.setup.cluster_files.passwords import DATABASE_ROLES
 from veltrix.ops.setup.cluster_files.postgres import SUPERUSER, shared_settings
@@ -28,7 +28,7 @@ _BEHIND_HAPROXY: Final = {
     "http": {"host": "127.0.0.1", "trusted_proxies": ["127.0.0.1/32"]},
     "operations": {"host": "127.0.0.1"},
 }
-_PATRONI: Final = {
+PATRONI_OVERRIDES: Final = {
     "watchdog": {"mode": "automatic"},
     "log": {"deduplicate_heartbeat_logs": True},
     # There is no restore_command, because each promotion would wait for the repository.
@@ -65,7 +65,7 @@ def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
     """Write HOST.tar for each host. The same inputs and secrets give the same bytes."""
     credentials = open_credentials(directory)
     master_key = create_master_key(credentials.directory / "master.key")
-    write_private(directory, {HOSTS_FILE: "\n".join([*inputs.hosts, ""])})
+    record_cluster(directory, inputs)
     nodes = [
         Node(f"{kind}-{number}", kind, number, host, host, PORT_NAMES[kind])
         for kind in Kind
@@ -96,7 +96,7 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
     nodes = {node.kind: node for node in generator.topology.nodes if node.host == host}
     yield _Folder(_CONFIG / Kind.ETCD, generator.etcd_files(nodes[Kind.ETCD]), "etcd")
     yield _Folder(_CONFIG / Kind.KAFKA, generator.kafka_files(nodes[Kind.KAFKA]), "kafka")
-    patroni = generator.patroni_files(nodes[Kind.POSTGRES], Path("/opt/postgresql/bin"), _PATRONI)
+    patroni = generator.patroni_files(nodes[Kind.POSTGRES], Path("/opt/postgresql/bin"), PATRONI_OVERRIDES)
     patroni["shared.json"] = json.dumps(shared_settings(), indent=2)
     if inputs.deployment.early_failover:
         python, silence_s = Path("/opt/patroni/bin/python"), inputs.deployment.early_failover_silence_s

@@ -17,9 +17,11 @@ from veltrix.config import ConfigError, Problem
 from veltrix.config.loading import read_sections
 from veltrix.ops.setup.cluster_files.deployment_settings import DeploymentSettings
 from veltrix.ops.setup.cluster_files.generator import Settings
+from veltrix.ops.setup.cluster_files.private_files import write_private
 
 HOST_COUNT: Final = 3
 HOSTS_FILE: Final = "hosts"
+DEPLOYMENT_FILE: Final = "deployment.toml"
 PUBLIC_CERTIFICATE: Final = "public.pem"
 _HOST_NAME: Final = re.compile(r"[a-z0-9][a-z0-9-]{0,62}(\.[a-z0-9][a-z0-9-]{0,62})*")
 _GENERATED: Final = {
@@ -43,6 +45,8 @@ class Inputs:
     backup: Mapping[str, str]
     public_certificate: bytes | None
     deployment: DeploymentSettings
+    adds_early_failover: bool
+    """Whether `deployment` has the default of a new cluster, which `record_cluster` adds to the file."""
 
     @property
     def public_url(self) -> str:
@@ -61,8 +65,17 @@ def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
         _read_settings(directory / "settings.toml"),
         _read_backup_options(directory / "backup.conf"),
         _read_certificate(directory / PUBLIC_CERTIFICATE),
-        _read_deployment_settings(directory / "deployment.toml"),
+        *_read_deployment_settings(directory / DEPLOYMENT_FILE, is_new=not (directory / HOSTS_FILE).exists()),
     )
+
+
+def record_cluster(directory: Path, inputs: Inputs) -> None:
+    """Fix the hosts' names. The default comes first, because a directory with the names is no longer new."""
+    if inputs.adds_early_failover and not (directory / HOSTS_FILE).exists():
+        (path := directory / DEPLOYMENT_FILE).touch(mode=0o600)
+        with path.open("a", encoding="utf-8") as file:
+            file.write(("\n" if file.tell() else "") + "early_failover = true\n")
+    write_private(directory, {HOSTS_FILE: "\n".join([*inputs.hosts, ""])})
 
 
 def _validate_hosts(directory: Path, hosts: list[str]) -> list[str]:
@@ -124,13 +137,15 @@ def _read_certificate(file: Path) -> bytes | None:
     return file.read_bytes()
 
 
-def _read_deployment_settings(file: Path) -> DeploymentSettings:
+def _read_deployment_settings(file: Path, *, is_new: bool) -> tuple[DeploymentSettings, bool]:
+    """Return the settings, and whether early failover is on only because the cluster is new."""
     try:
-        text = file.read_text("utf-8-sig") if file.exists() else ""
-        return msgspec.toml.decode(text, type=DeploymentSettings)
+        stated = msgspec.toml.decode(file.read_text("utf-8-sig") if file.exists() else "")
+        settings = msgspec.convert({"early_failover": is_new} | stated, DeploymentSettings)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         remedy = "see docs/operators/cluster.md#deployment-settings"
         raise invalid_input(file, f"is invalid: {error}", remedy) from None
+    return settings, is_new and "early_failover" not in stated
 
 
 def invalid_input(subject: object, message: str, remedy: str = _GUIDE) -> ConfigError:

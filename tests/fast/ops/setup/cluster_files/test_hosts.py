@@ -158,9 +158,10 @@ def test_new_passwords_leave_the_keys_and_kafka_alone(directory):
         assert files[f"/etc/veltrix/{name}"] == old_files[f"/etc/veltrix/{name}"]
 
 
-def test_early_failover_is_off_by_default_and_changes_patroni_only_through_its_unit(directory):
+def test_early_failover_changes_patroni_only_through_its_unit(directory):
     """`patroni.yml` stays the same, so neither `patronictl` nor a reload sees the setting."""
     unit, steps = "/etc/systemd/system/veltrix-postgres.service", "/usr/local/lib/veltrix/maintenance.sh"
+    (directory / "deployment.toml").write_text("early_failover = false")
     off = generate(directory)
     (directory / "deployment.toml").write_text("early_failover = true\nearly_failover_silence_s = 3")
     on = generate(directory)

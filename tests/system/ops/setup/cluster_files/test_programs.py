@@ -32,6 +32,7 @@ def root(tmp_path, request):
     (directory / "backup.conf").write_text(
         f"[global]\nrepo1-path={tmp_path}/backups\nlock-path={tmp_path}/locks"
     )
+    (directory / "deployment.toml").write_text("early_failover = false")
     if getattr(request, "param", None) == "all options":
         credentials = open_credentials(directory)
         create_acme_account(credentials.directory)
