@@ -1,4 +1,4 @@
-"""Runs trials of early failover, as root. The exit code is 1 if a commit is lost."""
+"""Runs trials of early failover, as root. The exit code is 1 if a commit is lost or a host harmed."""
 
 import argparse
 import asyncio
@@ -18,7 +18,7 @@ async def main() -> bool:
     async with running_testbed(early_failover=not options.off) as bed:
         print(HEADER)  # noqa: T201 - the table is the result
         outcomes = [await run_trial(bed, FAULTS[name]) for name in options.faults * options.repeat]
-    return any(outcome.lost for outcome in outcomes)
+    return any(outcome.lost or outcome.harm for outcome in outcomes)
 
 
 if __name__ == "__main__":

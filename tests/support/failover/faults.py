@@ -53,9 +53,13 @@ async def host(bed: Testbed):
     bed.cluster.kill(bed.hosts(bed.primary))
 
 
-async def host_of_etcd_leader(bed: Testbed):
-    context = FaultContext(bed.cluster, (), None, host=bed.primary.host)
+async def _move_etcd_leader(bed: Testbed, server):
+    context = FaultContext(bed.cluster, (), None, host=server.host)
     await asyncio.to_thread(_move_leader_to_host, context, Kind.ETCD, _move_etcd)
+
+
+async def host_of_etcd_leader(bed: Testbed):
+    await _move_etcd_leader(bed, bed.primary)
     await host(bed)
 
 
@@ -93,13 +97,17 @@ async def hostile(bed: Testbed):
     await bed.heal()
 
 
+def _replace_hook(bed: Testbed, server, script: str):
+    hook = bed.directory(server) / early_failover.HOOK
+    original = hook.read_text()
+    hook.write_text(script)
+    bed.repairs.append(lambda: hook.write_text(original))
+
+
 async def hostile_without_fence(bed: Testbed):
     """The control, which must lose commits."""
     candidate = bed.standbys[0]
-    hook = bed.directory(candidate) / early_failover.HOOK
-    script = hook.read_text()
-    hook.write_text("")
-    bed.repairs.append(lambda: hook.write_text(script))
+    _replace_hook(bed, candidate, "")
     await _raise_false_alarm(bed)
     await bed.state_when(lambda state: state.members[candidate.name].role == "primary")
     await bed.next_commit()
@@ -126,6 +134,37 @@ async def follower_dies(bed: Testbed):
     await isolate(bed)
     winner = await _winner(bed)
     bed.cluster.kill([standby for standby in bed.standbys if standby != winner])
+    await bed.heal()
+
+
+def _refuse_first_promotion(bed: Testbed, after_s: float):
+    mark = bed.directory(bed.primary) / "refused"
+    mark.unlink(missing_ok=True)
+    refusal = f"""import os, sys, time
+if sys.argv[1:] != ["check"] and not os.path.exists({str(mark)!r}):
+    open({str(mark)!r}, "x").close()
+    time.sleep({after_s})
+    sys.exit(1)
+"""
+    for standby in bed.standbys:
+        _replace_hook(bed, standby, refusal + (bed.directory(standby) / early_failover.HOOK).read_text())
+    return mark
+
+
+async def winner_is_refused(bed: Testbed):
+    """The other standby is promoted in the next election."""
+    _refuse_first_promotion(bed, after_s=0)
+    await host(bed)
+
+
+async def winner_loses_etcd(bed: Testbed):
+    """While the winner's hook gets no answer, etcd has no majority for longer than a watchdog waits."""
+    mark = _refuse_first_promotion(bed, after_s=limits.FENCE_HOOK_TIMEOUT_S)
+    await host(bed)
+    winner = await _winner(bed)
+    await bed.state_when(lambda _: mark.exists())
+    bed.cluster.pause([bed.member(standby) for standby in bed.standbys if standby != winner])
+    await asyncio.sleep(LEASE_S)
     await bed.heal()
 
 
@@ -327,6 +366,16 @@ async def standby_without_etcd_member(bed: Testbed):
     await asyncio.sleep(300)
 
 
+async def standby_host_of_etcd_leader(bed: Testbed):
+    """The primary must renew its lease through etcd's election, because failsafe mode needs all members."""
+    standby = bed.standbys[0]
+    await _move_etcd_leader(bed, standby)
+    for peer in bed.peers(standby):
+        bed.drop_packets(standby, peer)
+    bed.cluster.kill(bed.hosts(standby))
+    await asyncio.sleep(LEASE_S)
+
+
 async def saturated(bed: Testbed):
     with ExitStack() as stack:
         for _ in range(2 * os.cpu_count()):
@@ -337,7 +386,15 @@ async def saturated(bed: Testbed):
 
 
 LOSSES = (host, host_of_etcd_leader, kill, isolate, mute, deaf, freeze)
-SECOND_FAULTS = (winner_restarts, follower_dies, primary_returns, successor_stops, successor_dies)
+SECOND_FAULTS = (
+    winner_restarts,
+    winner_is_refused,
+    winner_loses_etcd,
+    follower_dies,
+    primary_returns,
+    successor_stops,
+    successor_dies,
+)
 WEAKENED = (
     standby_down,
     standby_cloned,
@@ -360,7 +417,7 @@ LEFT_TO_PATRONI = (
     after_going_back,
     restore,
 )
-HARMLESS = (primary_without_etcd_member, standby_without_etcd_member, saturated)
+HARMLESS = (primary_without_etcd_member, standby_without_etcd_member, standby_host_of_etcd_leader, saturated)
 FAULTS = {
     fault.__name__: fault
     for fault in (

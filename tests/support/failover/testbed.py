@@ -1,6 +1,7 @@
 """The etcd and PostgreSQL nodes of a local cluster, with TLS, on three test hosts."""
 
 import asyncio
+import signal
 import subprocess
 import time
 from collections.abc import AsyncIterator, Callable
@@ -10,13 +11,14 @@ from dataclasses import replace
 import httpx2
 
 from tests.support.engines import directory_for, unavailable
+from tests.support.failover.hosts import SimulatedHosts
 from tests.support.failover.writers import Writers
 from veltrix.adapters.etcd import EtcdClient
 from veltrix.app.engines import etcd_settings, postgres_settings
 from veltrix.app.failover.decisions import is_steady
 from veltrix.app.failover.state import ClusterState, read_state
 from veltrix.lab.cluster.failover import arm
-from veltrix.lab.cluster.local import READY_S, LocalCluster
+from veltrix.lab.cluster.local import READY_S
 from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.ops.setup.cluster_files.topology import Kind, Node
@@ -33,7 +35,7 @@ class Testbed:
     primary: Node
     standbys: list[Node]
 
-    def __init__(self, cluster: LocalCluster) -> None:
+    def __init__(self, cluster: SimulatedHosts) -> None:
         config = cluster.launcher.config()
         self.cluster = cluster
         self.servers = cluster.plan.nodes_of(Kind.POSTGRES)
@@ -48,8 +50,7 @@ class Testbed:
         return [peer for peer in self.servers if peer != server]
 
     def member(self, server: Node) -> Node:
-        """Return the etcd member on a server's host."""
-        return self.cluster.plan.nodes_of(Kind.ETCD)[server.number - 1]
+        return self.cluster.member(server)
 
     def hosts(self, *servers: Node) -> list[Node]:
         return [*map(self.member, servers), *servers]
@@ -58,7 +59,10 @@ class Testbed:
         return self.cluster.launcher.generator.state_directory(server)
 
     def signal_patroni(self, server: Node, number) -> None:
-        self.cluster.registry.find(server.name).send(number)
+        if number == signal.SIGSTOP:
+            self.cluster.watchdogs[server.name].expect_hang()
+        if patroni := self.cluster.registry.find(server.name):  # unless the watchdog has reset the host
+            patroni.send(number)
 
     def drop_packets(self, sender: Node, receiver: Node) -> None:
         """Lose packets between two hosts, without an error for the sender. Clients still reach both."""
@@ -142,6 +146,13 @@ class Testbed:
         self.standbys = self.peers(self.primary)
         return state
 
+    async def outlast_watchdogs(self) -> None:
+        """Wait until the watchdog of each standby is disarmed, or has reset its host."""
+        async with asyncio.timeout(READY_S):
+            for standby in self.standbys:
+                while self.cluster.watchdogs[standby.name].is_armed:  # noqa: ASYNC110 - a thread changes it
+                    await asyncio.sleep(_POLL_S)
+
     async def arm(self) -> None:
         await self.failsafe_mode(is_active=False)
         if self.cluster.plan.has_early_failover:
@@ -152,7 +163,9 @@ class Testbed:
 async def running_testbed(*, early_failover: bool) -> AsyncIterator[Testbed]:
     with directory_for("failover") as directory:
         try:
-            cluster, obstacle = LocalCluster.create(directory, Tools.from_environment(), Profile.HA, hosts=3)
+            cluster, obstacle = SimulatedHosts.create(
+                directory, Tools.from_environment(), Profile.HA, hosts=3
+            )
         except EngineMissing as missing:
             unavailable(missing)
         if obstacle:
@@ -161,6 +174,7 @@ async def running_testbed(*, early_failover: bool) -> AsyncIterator[Testbed]:
         cluster.launcher.write_configuration()
         testbed, tasks = Testbed(cluster), []
         try:
+            cluster.install_watchdogs()
             cluster.network.up()
             await testbed.start(cluster.plan.nodes_of(Kind.ETCD))
             create_etcd_users = cluster.launcher.access_commands()[0]
@@ -175,3 +189,4 @@ async def running_testbed(*, early_failover: bool) -> AsyncIterator[Testbed]:
                 task.cancel()
             await testbed.etcd.close()
             await asyncio.to_thread(cluster.down)
+            cluster.remove_watchdogs()

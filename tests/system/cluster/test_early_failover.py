@@ -28,20 +28,21 @@ async def test_runbook_finds_a_primary_when_the_deposed_one_has_the_highest_posi
 async def test_false_alarm_without_the_fence_loses_commits():
     (outcome,) = await outcomes(faults.hostile_without_fence)
     assert outcome.lost
+    assert not outcome.harm
 
 
 @pytest.mark.parametrize("fault", faults.WEAKENED)
 async def test_weakened_cluster_resumes_if_it_does_without_early_failover(fault):
     (off,), (on,) = await outcomes(fault, early_failover=False), await outcomes(fault)
     assert on.has_resumed or not off.has_resumed
-    assert on.lost == 0
+    assert (on.lost, on.harm, off.harm) == (0, (), ())
 
 
 @pytest.mark.parametrize("fault", faults.LEFT_TO_PATRONI)
 async def test_planned_work_and_mixed_clusters_are_left_to_patroni(fault):
     (outcome,) = await outcomes(fault)
     assert outcome.election != "early"
-    assert (outcome.has_resumed, outcome.lost) == (True, 0)
+    assert (outcome.has_resumed, outcome.lost, outcome.harm) == (True, 0, ())
 
 
 @pytest.mark.parametrize("fault", faults.HARMLESS)
