@@ -4,10 +4,13 @@
    promotion writes a record too, and starts a new timeline. Node 0 is the first primary.
 
    Assumed, as without early failover:
-   - A primary has stopped when its lease would have ended.
+   - A primary has stopped when its lease would have ended, counted from the last renewal that it believed.
    - An election that the fence does not bind is won by a node that has all acknowledged commits. This is not
      assumed of the deposed primary, whose position on the old timeline may be the highest.
    An election that the fence binds may be won by any node, whatever the list of voters says.
+
+   etcd has two known faults. A linearizable read may return an earlier state, and the renewal of a revoked lease
+   may succeed. Only what passes through its Raft log is trusted: transactions with a write, and revocations.
 
    Each WITHOUT_ macro removes one safeguard. */
 
@@ -21,6 +24,8 @@
 #define is_stray(node) (is_primary[node] && leader != node)
 #define is_deposed(node) (node == 0 && has_successor && timeline[0] == released_timeline)
 #define is_bound(node) (is_early_election || is_deposed(node) && !WITHOUT_BINDING_THE_DEPOSED)
+/* The fence may read the state before the release, but records its permit only if the key has not changed since. */
+#define reads_stale_key(node) (node == 0 && WITHOUT_COMPARING_REVISIONS)
 #define vouches(peer) (!is_primary[peer] && (has(me, wal[peer]) || WITHOUT_COMPARISON) && \
     (upstream[peer] == me || WITHOUT_STREAMING && upstream[peer] == NOBODY))
 
@@ -28,7 +33,7 @@ mtype = { before_release, window_open, window_closed };
 
 /* PostgreSQL */
 byte wal[3], timeline[3], upstream[3], acknowledged, writes, promotions;
-bool is_primary[3];
+bool is_primary[3], outlives_lease;
 
 /* The values of the leader key, and how far each Patroni has read them */
 byte history[KEY_CHANGES + 1], now_at, read_to[3], index;
@@ -96,7 +101,13 @@ proctype host(byte me) {
     :: d_step { read_to[me] < now_at -> read(read_to[me] + 1); follow(history[read_to[me]]) }
     :: d_step { read_to[me] < now_at && is_primary[me] -> read(now_at) }
     :: d_step { history[read_to[me]] == NOBODY && me != 0 && is_primary[0] -> follow(0) } /* failsafe mode */
-    :: d_step { me != 0 && leader != me && WITHOUT_MONOTONIC_READS -> follow(0) }
+
+    /* A stale read, at a start or after a broken watch, names the first primary again. */
+    :: d_step { me != 0 && leader != me && WITHOUT_READING_THROUGH_THE_LOG -> follow(0) }
+
+    /* The old primary renews its revoked lease, and feeds its watchdog. */
+    :: d_step { me == 0 && is_stray(me) && is_revoked && phase == window_open && WITHOUT_CONFIRMING_RENEWALS ->
+        outlives_lease = true }
 
     /* pg_rewind, which Patroni never runs from a leader that it knows only through failsafe mode */
     :: d_step { upstream[me] != NOBODY && is_primary[upstream[me]] && !has(upstream[me], wal[me]) &&
@@ -113,7 +124,7 @@ proctype host(byte me) {
 
     /* The fence. Its permission lasts as long as the key. */
     :: d_step { leader == me && !is_primary[me] && (is_revoked || phase == before_release) &&
-            (may_promote || !is_bound(me) || WITHOUT_FENCE ||
+            (may_promote || !is_bound(me) || WITHOUT_FENCE || reads_stale_key(me) ||
                 (!is_repeated || WITHOUT_SINGLE_ATTEMPT) && (vouches((me + 1) % 3) || vouches((me + 2) % 3))) ->
         may_promote = true;
         is_promoting = true;
@@ -160,7 +171,7 @@ proctype watchers() {
 
     :: d_step { timeline[0] > released_timeline || phase == window_closed -> is_excluded = false }
 
-    :: d_step { phase == window_open && is_revoked && !is_stray(0) ->
+    :: d_step { phase == window_open && is_revoked && (!is_stray(0) || outlives_lease) ->
         phase = window_closed;
         has_led[0] = false; has_led[1] = false; has_led[2] = false }
     od

@@ -1,8 +1,8 @@
-"""Tests how the generated launcher changes Patroni's requests to etcd, and its shutdown."""
+"""Tests how the generated launcher changes Patroni's transactions, promotion and shutdown."""
 
 from base64 import b64encode
 from threading import Event
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -31,10 +31,6 @@ def writing(key):
     return {"compare": ["own"], "success": [{"request_put": {"key": encoded(key), "value": encoded("a")}}]}
 
 
-def test_reads_are_linearizable():
-    assert sent("/kv/range", {"serializable": True}) == {"serializable": False}
-
-
 def test_deposed_node_can_neither_renew_nor_create_the_leader_key():
     renewal = sent("/kv/txn", writing(keys.LEADER) | {"failure": [{"request_txn": writing(keys.LEADER)}]})
     conditions = ["own", {"key": encoded(keys.DEPOSED + "a"), "target": "CREATE", "create_revision": "0"}]
@@ -43,6 +39,21 @@ def test_deposed_node_can_neither_renew_nor_create_the_leader_key():
 
 def test_other_transactions_are_unchanged():
     assert sent("/kv/txn", writing(keys.SYNC)) == writing(keys.SYNC)
+
+
+@pytest.mark.parametrize(
+    ("action", "hook_result", "is_disarmed"),
+    [("promote", None, True), ("promote", False, True), ("promote", True, False), ("restart", None, False)],
+)
+def test_watchdog_is_disarmed_without_etcd_only_if_a_promotion_can_no_longer_happen(
+    action, hook_result, is_disarmed
+):
+    ha = MagicMock()
+    ha._async_executor.scheduled_action = action
+    ha._async_response.__enter__.return_value = Mock(result=hook_result, cancel=lambda: hook_result is None)
+    launcher = launcher_with(handle_etcd_error=lambda _ha: "handled")
+    assert launcher["abandon_promotion_and_handle"](ha) == "handled"
+    assert ha.watchdog.disable.called == ha.state_handler.cancellable.cancel.called == is_disarmed
 
 
 @pytest.mark.parametrize(("is_leader", "is_paused"), [(True, False), (True, True), (False, False)])
