@@ -12,7 +12,7 @@ from contextlib import ExitStack, suppress
 from tests.support.engines import running
 from tests.support.failover.testbed import Testbed
 from tests.support.failover.writers import DATABASE_ERRORS
-from veltrix.app.failover.keys import PREFIX
+from veltrix.app.failover.keys import DEPOSED, HELD_BACK, PREFIX
 from veltrix.app.failover.node import LocalNode
 from veltrix.app.failover.watcher import Watcher
 from veltrix.domain import limits
@@ -189,13 +189,14 @@ async def successor_stops(bed: Testbed):
 
 
 async def _lose_successor(bed: Testbed):
-    """The successor is lost after its first commit. If the others elect nobody, follow the runbook."""
-    successor = await bed.next_commit()
-    bed.cluster.kill([successor])
+    """The successor is lost after its first commit."""
+    bed.cluster.kill([await bed.next_commit()])
     await bed.heal()
-    try:
-        await bed.state_when(lambda state: state.leader not in ("", successor.name), timeout_s=3 * LEASE_S)
-    except TimeoutError:
+
+
+async def _follow_runbook(bed: Testbed):
+    """Wait for a commit, because a node that holds the key may never pass the fence."""
+    if not await bed.next_commit(timeout_s=3 * LEASE_S):
         members = (await bed.state_when()).members
         newest = max(members, key=lambda name: members[name].timeline)
         await bed.patronictl("failover", "--force", "--candidate", newest)
@@ -204,14 +205,29 @@ async def _lose_successor(bed: Testbed):
 async def successor_dies(bed: Testbed):
     await isolate(bed)
     await _lose_successor(bed)
+    await _follow_runbook(bed)
 
 
-async def successor_dies_behind(bed: Testbed):
-    """The old primary has the highest position, on its old timeline, so Patroni elects nobody."""
+async def _lose_successor_behind(bed: Testbed):
     async with bed.writers.connect(bed.primary) as connection:
         await isolate(bed)
         await connection.execute("SELECT pg_switch_wal()")
     await _lose_successor(bed)
+
+
+async def successor_dies_behind(bed: Testbed):
+    """The old primary has the highest position, on its old timeline, so Patroni elects nobody."""
+    await _lose_successor_behind(bed)
+    await _follow_runbook(bed)
+
+
+async def deposed_is_readmitted(bed: Testbed):
+    """As happens if the follower has not yet published its new timeline. The old primary wins the key."""
+    await _lose_successor_behind(bed)
+    await bed.state_when(lambda state: not (state.leader or state.release.is_open))
+    await bed.etcdctl("del", DEPOSED + bed.primary.name)
+    await bed.state_when(lambda state: state[HELD_BACK].value.decode() == bed.primary.name)
+    await _follow_runbook(bed)
 
 
 # The primary is lost in a weakened cluster
@@ -425,6 +441,7 @@ FAULTS = {
         hostile,
         hostile_without_fence,
         successor_dies_behind,
+        deposed_is_readmitted,
         *SECOND_FAULTS,
         *WEAKENED,
         *LEFT_TO_PATRONI,

@@ -21,8 +21,9 @@ async def test_early_election_loses_no_acknowledged_commit(fault, full):
     assert await outcomes(fault, times) == [Outcome("early", has_resumed=True, lost=0)] * times
 
 
-async def test_runbook_finds_a_primary_when_the_deposed_one_has_the_highest_position():
-    assert await outcomes(faults.successor_dies_behind) == [Outcome("early", has_resumed=True, lost=0)]
+@pytest.mark.parametrize("fault", [faults.successor_dies_behind, faults.deposed_is_readmitted])
+async def test_runbook_finds_a_primary_when_the_deposed_one_has_the_highest_position(fault):
+    assert await outcomes(fault) == [Outcome("early", has_resumed=True, lost=0)]
 
 
 async def test_false_alarm_without_the_fence_loses_commits():
