@@ -10,6 +10,7 @@ import sys
 from contextlib import ExitStack, suppress
 
 from tests.support.engines import running
+from tests.support.failover.hosts import WATCHDOG_PIPE
 from tests.support.failover.testbed import Testbed
 from tests.support.failover.writers import DATABASE_ERRORS
 from veltrix.app.failover.keys import DEPOSED, HELD_BACK, PREFIX
@@ -65,6 +66,20 @@ async def host_of_etcd_leader(bed: Testbed):
 
 async def freeze(bed: Testbed):
     bed.cluster.pause(bed.hosts(bed.primary))
+
+
+# The watchdog acts
+
+
+async def patroni_hangs(bed: Testbed):
+    """The primary's server goes on, until the watchdog resets its host."""
+    bed.signal_patroni(bed.primary, signal.SIGSTOP)
+    await bed.state_when(lambda _: not bed.cluster.postmaster(bed.primary), timeout_s=LEASE_S)
+
+
+async def watchdog_left_armed(bed: Testbed):
+    """The control, which must reset a healthy host. Patroni 4.1.5 does this after a refused promotion."""
+    (bed.directory(bed.standbys[0]) / WATCHDOG_PIPE).write_text(f"Ctimeout={_WATCHDOG_S}\n")
 
 
 # A false alarm
@@ -438,6 +453,8 @@ FAULTS = {
     fault.__name__: fault
     for fault in (
         *LOSSES,
+        patroni_hangs,
+        watchdog_left_armed,
         hostile,
         hostile_without_fence,
         successor_dies_behind,

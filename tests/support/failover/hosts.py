@@ -12,7 +12,7 @@ from veltrix.ops.setup.cluster_files.generator import Generator, merge_settings
 from veltrix.ops.setup.cluster_files.hosts import PATRONI_OVERRIDES
 from veltrix.ops.setup.cluster_files.topology import Kind, Node
 
-_WATCHDOG = "watchdog"
+WATCHDOG_PIPE = "watchdog"
 _UPLOAD = "sleep 0.2"
 """Stands in for pgBackRest. A shutdown and a rewind wait for the archive."""
 
@@ -21,7 +21,7 @@ class _HostGenerator(Generator):
     def patroni_files(self, node: Node, bin_directory: Path, overrides):
         directory = self.state_directory(node)
         simulated = {
-            "watchdog": {"driver": "testing", "device": str(directory / _WATCHDOG)},
+            "watchdog": {"driver": "testing", "device": str(directory / WATCHDOG_PIPE)},
             "postgresql": {"parameters": {"unix_socket_directories": "", "archive_command": _UPLOAD}},
         }
         of_host = merge_settings(PATRONI_OVERRIDES, simulated)
@@ -54,7 +54,7 @@ class SimulatedHosts(LocalCluster):
 
     def install_watchdogs(self) -> None:
         for server in self.plan.nodes_of(Kind.POSTGRES):
-            pipe = self.launcher.generator.state_directory(server) / _WATCHDOG
+            pipe = self.launcher.generator.state_directory(server) / WATCHDOG_PIPE
             self.watchdogs[server.name] = Watchdog(pipe, partial(self._reset, server))
 
     def remove_watchdogs(self) -> None:

@@ -32,6 +32,17 @@ async def test_false_alarm_without_the_fence_loses_commits():
     assert not outcome.harm
 
 
+async def test_watchdog_ends_a_primary_whose_patroni_hangs_before_its_lease_does():
+    (outcome,) = await outcomes(faults.patroni_hangs)
+    assert (outcome.has_resumed, outcome.lost, outcome.harm) == (True, 0, ())
+
+
+async def test_trial_notices_the_reset_of_a_healthy_host():
+    (outcome,) = await outcomes(faults.watchdog_left_armed)
+    (harm,) = outcome.harm
+    assert "was reset" in harm
+
+
 @pytest.mark.parametrize("fault", faults.WEAKENED)
 async def test_weakened_cluster_resumes_if_it_does_without_early_failover(fault):
     (off,), (on,) = await outcomes(fault, early_failover=False), await outcomes(fault)
