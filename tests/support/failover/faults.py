@@ -241,6 +241,7 @@ async def deposed_is_readmitted(bed: Testbed):
     await _lose_successor_behind(bed)
     await bed.state_when(lambda state: not (state.leader or state.release.is_open))
     await bed.etcdctl("del", DEPOSED + bed.primary.name)
+    await bed.etcdctl("del", PREFIX + "failsafe")  # this list of candidates may lack the old primary
     await bed.state_when(lambda state: state[HELD_BACK].value.decode() == bed.primary.name)
     await _follow_runbook(bed)
 
