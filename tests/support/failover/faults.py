@@ -10,9 +10,10 @@ import sys
 from contextlib import ExitStack, suppress
 
 from tests.support.engines import running
+from tests.support.failover.hosts import WATCHDOG_PIPE
 from tests.support.failover.testbed import Testbed
 from tests.support.failover.writers import DATABASE_ERRORS
-from veltrix.app.failover.keys import PREFIX
+from veltrix.app.failover.keys import DEPOSED, HELD_BACK, PREFIX
 from veltrix.app.failover.node import LocalNode
 from veltrix.app.failover.watcher import Watcher
 from veltrix.domain import limits
@@ -53,14 +54,32 @@ async def host(bed: Testbed):
     bed.cluster.kill(bed.hosts(bed.primary))
 
 
-async def host_of_etcd_leader(bed: Testbed):
-    context = FaultContext(bed.cluster, (), None, host=bed.primary.host)
+async def _move_etcd_leader(bed: Testbed, server):
+    context = FaultContext(bed.cluster, (), None, host=server.host)
     await asyncio.to_thread(_move_leader_to_host, context, Kind.ETCD, _move_etcd)
+
+
+async def host_of_etcd_leader(bed: Testbed):
+    await _move_etcd_leader(bed, bed.primary)
     await host(bed)
 
 
 async def freeze(bed: Testbed):
     bed.cluster.pause(bed.hosts(bed.primary))
+
+
+# The watchdog acts
+
+
+async def patroni_hangs(bed: Testbed):
+    """The primary's server goes on, until the watchdog resets its host."""
+    bed.signal_patroni(bed.primary, signal.SIGSTOP)
+    await bed.state_when(lambda _: not bed.cluster.postmaster(bed.primary), timeout_s=LEASE_S)
+
+
+async def watchdog_left_armed(bed: Testbed):
+    """The control, which must reset a healthy host. Patroni 4.1.5 does this after a refused promotion."""
+    (bed.directory(bed.standbys[0]) / WATCHDOG_PIPE).write_text(f"Ctimeout={_WATCHDOG_S}\n")
 
 
 # A false alarm
@@ -93,13 +112,17 @@ async def hostile(bed: Testbed):
     await bed.heal()
 
 
+def _replace_hook(bed: Testbed, server, script: str):
+    hook = bed.directory(server) / early_failover.HOOK
+    original = hook.read_text()
+    hook.write_text(script)
+    bed.repairs.append(lambda: hook.write_text(original))
+
+
 async def hostile_without_fence(bed: Testbed):
     """The control, which must lose commits."""
     candidate = bed.standbys[0]
-    hook = bed.directory(candidate) / early_failover.HOOK
-    script = hook.read_text()
-    hook.write_text("")
-    bed.repairs.append(lambda: hook.write_text(script))
+    _replace_hook(bed, candidate, "")
     await _raise_false_alarm(bed)
     await bed.state_when(lambda state: state.members[candidate.name].role == "primary")
     await bed.next_commit()
@@ -129,6 +152,37 @@ async def follower_dies(bed: Testbed):
     await bed.heal()
 
 
+def _refuse_first_promotion(bed: Testbed, after_s: float):
+    mark = bed.directory(bed.primary) / "refused"
+    mark.unlink(missing_ok=True)
+    refusal = f"""import os, sys, time
+if sys.argv[1:] != ["check"] and not os.path.exists({str(mark)!r}):
+    open({str(mark)!r}, "x").close()
+    time.sleep({after_s})
+    sys.exit(1)
+"""
+    for standby in bed.standbys:
+        _replace_hook(bed, standby, refusal + (bed.directory(standby) / early_failover.HOOK).read_text())
+    return mark
+
+
+async def winner_is_refused(bed: Testbed):
+    """The other standby is promoted in the next election."""
+    _refuse_first_promotion(bed, after_s=0)
+    await host(bed)
+
+
+async def winner_loses_etcd(bed: Testbed):
+    """While the winner's hook gets no answer, etcd has no majority for longer than a watchdog waits."""
+    mark = _refuse_first_promotion(bed, after_s=limits.FENCE_HOOK_TIMEOUT_S)
+    await host(bed)
+    winner = await _winner(bed)
+    await bed.state_when(lambda _: mark.exists())
+    bed.cluster.pause([bed.member(standby) for standby in bed.standbys if standby != winner])
+    await asyncio.sleep(LEASE_S)
+    await bed.heal()
+
+
 async def primary_returns(bed: Testbed):
     await freeze(bed)
     await bed.state_when(lambda state: state.leader != bed.primary.name)
@@ -150,13 +204,14 @@ async def successor_stops(bed: Testbed):
 
 
 async def _lose_successor(bed: Testbed):
-    """The successor is lost after its first commit. If the others elect nobody, follow the runbook."""
-    successor = await bed.next_commit()
-    bed.cluster.kill([successor])
+    """The successor is lost after its first commit."""
+    bed.cluster.kill([await bed.next_commit()])
     await bed.heal()
-    try:
-        await bed.state_when(lambda state: state.leader not in ("", successor.name), timeout_s=3 * LEASE_S)
-    except TimeoutError:
+
+
+async def _follow_runbook(bed: Testbed):
+    """Wait for a commit, because a node that holds the key may never pass the fence."""
+    if not await bed.next_commit(timeout_s=3 * LEASE_S):
         members = (await bed.state_when()).members
         newest = max(members, key=lambda name: members[name].timeline)
         await bed.patronictl("failover", "--force", "--candidate", newest)
@@ -165,14 +220,30 @@ async def _lose_successor(bed: Testbed):
 async def successor_dies(bed: Testbed):
     await isolate(bed)
     await _lose_successor(bed)
+    await _follow_runbook(bed)
 
 
-async def successor_dies_behind(bed: Testbed):
-    """The old primary has the highest position, on its old timeline, so Patroni elects nobody."""
+async def _lose_successor_behind(bed: Testbed):
     async with bed.writers.connect(bed.primary) as connection:
         await isolate(bed)
         await connection.execute("SELECT pg_switch_wal()")
     await _lose_successor(bed)
+
+
+async def successor_dies_behind(bed: Testbed):
+    """The old primary has the highest position, on its old timeline, so Patroni elects nobody."""
+    await _lose_successor_behind(bed)
+    await _follow_runbook(bed)
+
+
+async def deposed_is_readmitted(bed: Testbed):
+    """As happens if the follower has not yet published its new timeline. The old primary wins the key."""
+    await _lose_successor_behind(bed)
+    await bed.state_when(lambda state: not (state.leader or state.release.is_open))
+    await bed.etcdctl("del", DEPOSED + bed.primary.name)
+    await bed.etcdctl("del", PREFIX + "failsafe")  # this list of candidates may lack the old primary
+    await bed.state_when(lambda state: state[HELD_BACK].value.decode() == bed.primary.name)
+    await _follow_runbook(bed)
 
 
 # The primary is lost in a weakened cluster
@@ -327,6 +398,16 @@ async def standby_without_etcd_member(bed: Testbed):
     await asyncio.sleep(300)
 
 
+async def standby_host_of_etcd_leader(bed: Testbed):
+    """The primary must renew its lease through etcd's election, because failsafe mode needs all members."""
+    standby = bed.standbys[0]
+    await _move_etcd_leader(bed, standby)
+    for peer in bed.peers(standby):
+        bed.drop_packets(standby, peer)
+    bed.cluster.kill(bed.hosts(standby))
+    await asyncio.sleep(LEASE_S)
+
+
 async def saturated(bed: Testbed):
     with ExitStack() as stack:
         for _ in range(2 * os.cpu_count()):
@@ -337,7 +418,15 @@ async def saturated(bed: Testbed):
 
 
 LOSSES = (host, host_of_etcd_leader, kill, isolate, mute, deaf, freeze)
-SECOND_FAULTS = (winner_restarts, follower_dies, primary_returns, successor_stops, successor_dies)
+SECOND_FAULTS = (
+    winner_restarts,
+    winner_is_refused,
+    winner_loses_etcd,
+    follower_dies,
+    primary_returns,
+    successor_stops,
+    successor_dies,
+)
 WEAKENED = (
     standby_down,
     standby_cloned,
@@ -360,14 +449,17 @@ LEFT_TO_PATRONI = (
     after_going_back,
     restore,
 )
-HARMLESS = (primary_without_etcd_member, standby_without_etcd_member, saturated)
+HARMLESS = (primary_without_etcd_member, standby_without_etcd_member, standby_host_of_etcd_leader, saturated)
 FAULTS = {
     fault.__name__: fault
     for fault in (
         *LOSSES,
+        patroni_hangs,
+        watchdog_left_armed,
         hostile,
         hostile_without_fence,
         successor_dies_behind,
+        deposed_is_readmitted,
         *SECOND_FAULTS,
         *WEAKENED,
         *LEFT_TO_PATRONI,

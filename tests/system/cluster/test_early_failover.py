@@ -21,27 +21,40 @@ async def test_early_election_loses_no_acknowledged_commit(fault, full):
     assert await outcomes(fault, times) == [Outcome("early", has_resumed=True, lost=0)] * times
 
 
-async def test_runbook_finds_a_primary_when_the_deposed_one_has_the_highest_position():
-    assert await outcomes(faults.successor_dies_behind) == [Outcome("early", has_resumed=True, lost=0)]
+@pytest.mark.parametrize("fault", [faults.successor_dies_behind, faults.deposed_is_readmitted])
+async def test_runbook_finds_a_primary_when_the_deposed_one_has_the_highest_position(fault):
+    assert await outcomes(fault) == [Outcome("early", has_resumed=True, lost=0)]
 
 
 async def test_false_alarm_without_the_fence_loses_commits():
     (outcome,) = await outcomes(faults.hostile_without_fence)
     assert outcome.lost
+    assert not outcome.harm
+
+
+async def test_watchdog_ends_a_primary_whose_patroni_hangs_before_its_lease_does():
+    (outcome,) = await outcomes(faults.patroni_hangs)
+    assert (outcome.has_resumed, outcome.lost, outcome.harm) == (True, 0, ())
+
+
+async def test_trial_notices_the_reset_of_a_healthy_host():
+    (outcome,) = await outcomes(faults.watchdog_left_armed)
+    (harm,) = outcome.harm
+    assert "was reset" in harm
 
 
 @pytest.mark.parametrize("fault", faults.WEAKENED)
 async def test_weakened_cluster_resumes_if_it_does_without_early_failover(fault):
     (off,), (on,) = await outcomes(fault, early_failover=False), await outcomes(fault)
     assert on.has_resumed or not off.has_resumed
-    assert on.lost == 0
+    assert (on.lost, on.harm, off.harm) == (0, (), ())
 
 
 @pytest.mark.parametrize("fault", faults.LEFT_TO_PATRONI)
 async def test_planned_work_and_mixed_clusters_are_left_to_patroni(fault):
     (outcome,) = await outcomes(fault)
     assert outcome.election != "early"
-    assert (outcome.has_resumed, outcome.lost) == (True, 0)
+    assert (outcome.has_resumed, outcome.lost, outcome.harm) == (True, 0, ())
 
 
 @pytest.mark.parametrize("fault", faults.HARMLESS)
