@@ -91,5 +91,5 @@ def low_disk(place: Path | str, free_bytes: int) -> Diagnosis:
     return Diagnosis(
         "disk",
         f"the disk of {place} is nearly full: {free_bytes / 2**20:,.0f} MiB are free",
-        "free some space: once it is full, all requests get 503",
+        "free some space: once it is full, sales and check-in stop",
     )

@@ -6,6 +6,7 @@ which detects problems with mail delivery.
 """
 
 import asyncio
+import time
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,6 +20,7 @@ from veltrix.adapters.memory.notices import MemoryNotices
 from veltrix.adapters.system import SystemClock
 from veltrix.app.problems.alerts import OperatorAlerts
 from veltrix.app.problems.announced import KIND, Announced, AnnouncedFile, AnnouncedRecord
+from veltrix.app.problems.certificates import Expiry, check_certificates
 from veltrix.app.problems.monitor import ProblemMonitor
 from veltrix.app.problems.services import check_mail
 from veltrix.config.alerts import SecretUrl
@@ -36,6 +38,7 @@ from veltrix.ports.notification.notices import EMAIL, Backlog, account_target
 pytestmark = pytest.mark.extended
 
 DISK_PROBLEM = Diagnosis("disk", "the disk is nearly full: 9 MiB", "free some space")
+FULL_DISK = Diagnosis("disk", "the disk is full", "free some space")
 PROBLEM_SUBJECT, RESOLVED_SUBJECT = "Problem: the disk is nearly full", "Resolved: the disk is nearly full"
 
 
@@ -76,17 +79,61 @@ def alert_harness(tmp_path):
 
 
 async def test_short_changes_and_new_details_are_not_announced(alert_harness):
-    """A problem that gets worse has not ended."""
     await alert_harness.run_rounds(DISK_PROBLEM, rounds=limits.ALERT_ROUNDS - 1)
     assert await alert_harness.run_rounds() == []
     await alert_harness.run_rounds(DISK_PROBLEM)
     await alert_harness.run_rounds(rounds=limits.ALERT_ROUNDS - 1)
-    assert await alert_harness.run_rounds(Diagnosis("disk", "the disk is full")) == [PROBLEM_SUBJECT]
+    assert await alert_harness.run_rounds(Diagnosis("disk", "the disk is nearly full: 8 MiB")) == [
+        PROBLEM_SUBJECT
+    ]
     await alert_harness.run_rounds()
     assert await alert_harness.run_rounds(DISK_PROBLEM) == [
         PROBLEM_SUBJECT,
         RESOLVED_SUBJECT,
         PROBLEM_SUBJECT,
+    ]
+
+
+async def test_a_problem_that_gets_worse_is_announced_each_time_and_has_not_ended(alert_harness):
+    for problem in (DISK_PROBLEM, FULL_DISK, DISK_PROBLEM, FULL_DISK):
+        await alert_harness.run_rounds(problem)
+        alert_harness.restart()
+    assert await alert_harness.run_rounds() == [
+        *[PROBLEM_SUBJECT, "Problem: the disk is full"] * 2,
+        "Resolved: the disk is full",
+    ]
+
+
+async def test_problems_that_take_turns_cause_one_alert(alert_harness):
+    for problem in (DISK_PROBLEM, FULL_DISK) * 2 * limits.ALERT_ROUNDS:
+        await alert_harness.run_rounds(problem, rounds=1)
+    assert alert_harness.received["chat"] == [PROBLEM_SUBJECT]
+
+
+async def test_a_second_problem_of_a_kind_begins_and_ends_by_itself(alert_harness):
+    first, second = (Diagnosis("disk", f"the disk of host{number} is nearly full") for number in (1, 2))
+    await alert_harness.run_rounds(first)
+    await alert_harness.run_rounds(first, second)
+    assert await alert_harness.run_rounds(first) == [
+        f"Problem: {first.problem}",
+        f"Problem: {second.problem}",
+        f"Resolved: {second.problem}",
+    ]
+
+
+async def test_a_figure_that_changes_is_no_new_problem(alert_harness):
+    for minutes in (1, 2, 3):
+        await alert_harness.run_rounds(Diagnosis("clock", f"the clock was set 9 s back {minutes} min ago"))
+    assert len(alert_harness.received["chat"]) == 1
+
+
+async def test_a_certificate_that_expires_is_a_further_problem(monkeypatch):
+    expiries = [("soon", Expiry(time.time() + 60, 120)), ("gone", Expiry(time.time() - 60, 120))]
+    monkeypatch.setattr("veltrix.app.problems.certificates._expiries", lambda _config: expiries)
+    assert [problem.subject async for problem in check_certificates(None)] == [
+        "the certificate of soon needs renewal",
+        "the certificate of gone needs renewal",
+        "the certificate of gone has expired",
     ]
 
 

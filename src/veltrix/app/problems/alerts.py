@@ -1,8 +1,9 @@
-"""Alerts the operator once when a problem begins, and once when it is resolved."""
+"""Alerts the operator when a problem begins, when it becomes another of its kind, and when it is resolved."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -44,6 +45,7 @@ _ALERTED_BY_SUBJECT: Final = (
     ProblemKind.CERTIFICATE,
 )
 """Kinds with a separate problem for each account, engine or certificate."""
+_FIGURE: Final = re.compile(r" \d[\d,.]*(?= |$)")
 
 
 @dataclass(slots=True)
@@ -56,7 +58,7 @@ class OperatorAlerts:
     store: AnnouncedStore
     base_url: str
     _rounds: list[dict[str, Diagnosis]] = field(default_factory=list)
-    """The problems of each recent round.
+    """The problems of each recent round, by identity.
 
     A problem opens once every round has it, and ends once no round does.
     """
@@ -107,10 +109,16 @@ class OperatorAlerts:
             await self.heartbeat()
 
     def _update_open_problems(self) -> None:
-        current = {_deduplication_key(problem): problem for problem in self.monitor.diagnose()}
+        current = {_identity(problem): problem for problem in self.monitor.diagnose()}
         self._rounds = [*self._rounds, current][-limits.ALERT_ROUNDS :]
         self._open = {key: problem for key, problem in self._open.items() if self._times_seen(key)}
         self._open |= {key: current[key] for key in current if self._times_seen(key) == limits.ALERT_ROUNDS}
+        # Problems of one group that take turns, such as "full" and "nearly full", have lasted together.
+        for key, problem in current.items():
+            group = _group(problem)
+            rounds_seen = sum(group in map(_group, problems.values()) for problems in self._rounds)
+            if rounds_seen == limits.ALERT_ROUNDS and group not in map(_group, self._open.values()):
+                self._open[key] = problem
 
     def _times_seen(self, key: str) -> int:
         return sum(key in problems for problems in self._rounds)
@@ -118,16 +126,24 @@ class OperatorAlerts:
     def _has_ended(self, problem: Diagnosis) -> bool:
         return (
             len(self._rounds) == limits.ALERT_ROUNDS
-            and not self._times_seen(_deduplication_key(problem))
+            and not self._times_seen(_identity(problem))
             and not self.monitor.is_unknown(ProblemKind(problem.check))
         )
 
     async def _send_alerts(self, name: str) -> bool:
         """Send new and resolved problems to a destination in one message. Return whether it is up to date."""
         announced = self._announced.get(name, [])
-        announced_keys = set(map(_deduplication_key, announced))
+        announced_keys = set(map(_identity, announced))
         new_problems = [problem for key, problem in self._open.items() if key not in announced_keys]
-        resolved = list(filter(self._has_ended, announced))
+        ended = list(filter(self._has_ended, announced))
+        # A disk that was nearly full and is full now has not recovered.
+        successors = {
+            _group(problem)
+            for problems in self._rounds
+            for key, problem in problems.items()
+            if key not in announced_keys
+        }
+        resolved = [problem for problem in ended if _group(problem) not in successors]
         if not new_problems and not resolved:
             return True
         parts = [self._describe(problem) for problem in new_problems]
@@ -138,7 +154,7 @@ class OperatorAlerts:
         except PortError as error:
             _log.warning("alert_not_sent", setting=name, error=str(error))
             return False
-        self._announced[name] = [problem for problem in announced if problem not in resolved] + new_problems
+        self._announced[name] = [problem for problem in announced if problem not in ended] + new_problems
         return True
 
     def _describe(self, problem: Diagnosis) -> str:
@@ -149,5 +165,11 @@ class OperatorAlerts:
         )
 
 
-def _deduplication_key(problem: Diagnosis) -> str:
+def _identity(problem: Diagnosis) -> str:
+    """Return what makes a problem worth an alert of its own: its subject, without figures that change."""
+    return problem.subject if problem.check in _ALERTED_BY_SUBJECT else _FIGURE.sub("", problem.subject)
+
+
+def _group(problem: Diagnosis) -> str:
+    """Return a name for the problems that can replace each other."""
     return problem.subject if problem.check in _ALERTED_BY_SUBJECT else problem.check

@@ -50,6 +50,8 @@ async def check_certificates(config: Config) -> AsyncIterator[Diagnosis]:
         if expiry.is_near:
             problem = f"the certificate of {name} needs renewal: {expiry}"
             yield Diagnosis(ProblemKind.CERTIFICATE, problem, RENEWAL_REMEDY)
+        if expiry.remaining_s <= 0:
+            yield Diagnosis(ProblemKind.CERTIFICATE, f"the certificate of {name} has expired", RENEWAL_REMEDY)
 
 
 def _expiries(config: Config) -> Iterator[tuple[str, Expiry]]:
