@@ -1,13 +1,13 @@
 """Checks online payments by reading a deployment's stores directly, even while it runs.
 
-Implements `veltrix payments check` without an API key, and lists unaccounted money for `veltrix doctor` and
+Implements `veltrix payments check` without an API key, and lists open items for `veltrix doctor` and
 `veltrix restore --check`.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
 
@@ -19,7 +19,7 @@ from veltrix.domain import limits
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.features.payments.online.reconciliation import DifferenceOut, Reconciliation
 from veltrix.features.payments.online.records import payment_records
-from veltrix.features.payments.online.unaccounted import UnaccountedStore
+from veltrix.features.payments.online.unaccounted import UnaccountedKind, UnaccountedStore
 from veltrix.foundation.web.problems import Problem
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
@@ -29,7 +29,20 @@ from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 
-_CHECK_NAME: Final = "unaccounted money"
+_UNACCOUNTED: Final = "unaccounted money"
+_CHECK_NAMES: Final = {
+    **{kind.value: _UNACCOUNTED for kind in UnaccountedKind},
+    "not_compared": "payments not compared",
+    "unreadable": "unreadable payments",
+    "bank_transfers": "awaited bank transfers",
+    "unclear_transfers": "unclear bank transfers",
+    "bank_refunds": "unconfirmed bank refunds",
+    "repeated_numbers": "repeated numbers",
+    "paused_sales": "paused sales",
+    "paused_draw": "paused draws",
+    "suspended_access": "suspended access",
+}
+"""The doctor's name for each kind of open item."""
 
 
 async def read_open_items(config: Config) -> list[OpenItem]:
@@ -39,17 +52,21 @@ async def read_open_items(config: Config) -> list[OpenItem]:
 
 async def examine_open_items(config: Config) -> list[CheckResult]:
     try:
-        return [judge_open_items(await read_open_items(config))]
+        return list(judge_open_items(await read_open_items(config)))
     except PortError as error:
-        return [skipped(_CHECK_NAME, str(error), "fix the data or PostgreSQL first")]
+        return [skipped(_UNACCOUNTED, str(error), "fix the data or PostgreSQL first")]
 
 
-def judge_open_items(items: Sequence[OpenItem]) -> CheckResult:
-    if not items:
-        return ok(_CHECK_NAME, "none")
-    counts = Counter(item.organizer for item in items)
-    message = ", ".join(f"{count} item(s) of {organizer}" for organizer, count in counts.items())
-    return warning(_CHECK_NAME, message, "veltrix restore --check names them, and what to do")
+def judge_open_items(items: Sequence[OpenItem]) -> Iterator[CheckResult]:
+    """Yield a warning for each kind of item. Unaccounted money is also named if there is none."""
+    counts_by_name = defaultdict[str, Counter[str]](Counter)
+    for item in items:
+        counts_by_name[_CHECK_NAMES[item.kind]][item.organizer] += 1
+    if _UNACCOUNTED not in counts_by_name:
+        yield ok(_UNACCOUNTED, "none")
+    for name, counts in counts_by_name.items():
+        message = ", ".join(f"{count} item(s) of {organizer}" for organizer, count in counts.items())
+        yield warning(name, message, "veltrix restore --check names them, and what to do")
 
 
 async def check_payments(
