@@ -151,7 +151,7 @@ async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, 
         return PostgresLedger(postgres), vault
     ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
     stack.push_async_callback(ledger.close)
-    keys = await SqliteVault.open(config.data.directory / "vault.db")
+    keys = SqliteVault.for_reading(config.data.directory / "vault.db")
     stack.push_async_callback(keys.close)
     return ledger, keys
 

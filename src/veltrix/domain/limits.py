@@ -726,6 +726,7 @@ PDF_CPU_S: Final = 120
 PDF_TOTAL_S: Final = 300.0
 PDF_WARM_S: Final = 60.0
 WARM_WORKER_MAX_BYTES: Final = 256 * 1024 * 1024
+WORKER_DISK_FREE_BYTES: Final = 32 * 1024 * 1024  # with less, workers keep their files in memory
 WARM_WORKER_CPU_S: Final = 20
 PDF_IDLE_S: Final = 3_600.0  # the timeout for PDFs that are rendered at idle priority
 

@@ -20,10 +20,11 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from veltrix.adapters.isolation.child import EXIT_OUT_OF_MEMORY, EXIT_TOO_LARGE, USAGE_REPORT
-from veltrix.domain.limits import WARM_WORKER_CPU_S, WARM_WORKER_MAX_BYTES
+from veltrix.domain.limits import WARM_WORKER_CPU_S, WARM_WORKER_MAX_BYTES, WORKER_DISK_FREE_BYTES
 from veltrix.ports.isolation import Limit, Limits, Task, TaskFailed
 
 _ERROR_MAX_BYTES: Final = 2_000
+_IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - only `tempfile` creates files there
 _LIMIT_BY_EXIT_CODE: Final = {
     EXIT_OUT_OF_MEMORY: Limit.MEMORY,
     EXIT_TOO_LARGE: Limit.SIZE,
@@ -46,9 +47,10 @@ class Processes:
     async def run(self, task: Task, content: AsyncIterable[bytes], limits: Limits) -> BinaryIO:
         """Run a task; returns its output. Its other files are in a folder that is removed."""
         async with self._semaphore, AsyncExitStack() as on_failure:
+            directory = _temporary_directory()
             # A file without a name, so that nothing can remain of it.
-            output = on_failure.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - in a stack
-            worker = self._take_idle(limits) or await _start_worker(limits)
+            output = on_failure.enter_context(tempfile.TemporaryFile(dir=directory))  # noqa: SIM115 - in a stack
+            worker = self._take_idle(limits, directory) or await _start_worker(limits, directory)
             on_failure.push_async_callback(worker.stop)
             try:
                 async with asyncio.timeout(limits.total_s):
@@ -63,10 +65,11 @@ class Processes:
         output.seek(0)
         return output
 
-    def _take_idle(self, limits: Limits) -> _Worker | None:
+    def _take_idle(self, limits: Limits, directory: Path) -> _Worker | None:
         """Take the most recently used idle worker with these limits, so that surplus workers time out."""
         for worker in reversed(self._idle):
-            if worker.limits == limits and worker.process.returncode is None:
+            fits = worker.limits == limits and Path(worker.folder).parent == directory
+            if fits and worker.process.returncode is None:
                 self._idle.pop(worker).cancel()
                 return worker
         return None
@@ -123,11 +126,20 @@ class _Worker:
                 await asyncio.shield(self.process.wait())
 
 
-async def _start_worker(limits: Limits) -> _Worker:
+def _temporary_directory() -> Path:
+    """Return the usual directory, or one in memory while that is full or read-only."""
+    with suppress(OSError):
+        usual = Path(tempfile.gettempdir())
+        if os.access(usual, os.W_OK) and shutil.disk_usage(usual).free >= WORKER_DISK_FREE_BYTES:
+            return usual
+    return _IN_MEMORY if os.access(_IN_MEMORY, os.W_OK) else Path(tempfile.gettempdir())
+
+
+async def _start_worker(limits: Limits, directory: Path) -> _Worker:
     async with AsyncExitStack() as resources:
-        folder = tempfile.mkdtemp(prefix="veltrix-")
+        folder = tempfile.mkdtemp(prefix="veltrix-", dir=directory)
         resources.callback(shutil.rmtree, folder, ignore_errors=True)
-        errors = resources.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - in a stack
+        errors = resources.enter_context(tempfile.TemporaryFile(dir=directory))  # noqa: SIM115 - in a stack
         channel, other_end = socket.socketpair()
         resources.enter_context(channel).setblocking(False)
         with other_end:

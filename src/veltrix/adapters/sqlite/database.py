@@ -110,7 +110,9 @@ class Database:
         self._compatibility_views: list[str] = []
         if not read_only:
             _create_file(path)
-        check_space(path.parent, limits.DATABASE_FREE_BYTES)
+        # A reader needs no room if another connection has already created the `-shm` file.
+        if not (read_only and path.with_name(f"{path.name}-shm").exists()):
+            check_space(path.parent, limits.DATABASE_FREE_BYTES)
         connection = self.connect()
         try:
             self._prepare(connection)

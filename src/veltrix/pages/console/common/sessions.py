@@ -20,6 +20,7 @@ import hashlib
 import hmac
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
@@ -41,6 +42,7 @@ from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.ports.access import MEMBER_PREFIX
+from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member, Members, Role, Session, SignIn
 from veltrix.ports.system import Clock, Entropy
 
@@ -246,7 +248,8 @@ class SignIns:
             return None
         now_ms = self._clock.now_ms()
         if session.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
-            await self.members.seen(session.token, now_ms)
+            with suppress(PortError):  # the console is also read while the disk is full
+                await self.members.seen(session.token, now_ms)
         return Visit(member, token, session.sponsors or ())
 
     async def session_member(self, session: str) -> Member | None:
