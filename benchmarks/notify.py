@@ -228,7 +228,7 @@ async def measure_mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
 async def measure_webhooks(prepared: Stage, target: Sink, count: int) -> list[Row]:
     """Measure posts with one signature each."""
     poster = WebhookPoster(LOOPBACK)
-    body = encode_public_fact(prepared.facts[-1], "https://tickets.example")
+    body = encode_public_fact(prepared.facts[-1], "https://tickets.example", ())
     secret, url = new_secret(Scheme.V1, SystemEntropy()), f"http://127.0.0.1:{target.port}/hook"
 
     async def post(number: int) -> None:

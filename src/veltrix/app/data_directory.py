@@ -49,8 +49,10 @@ class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
     at: str = ""
     """The point in time to restore from the replica."""
     erasures: tuple[bytes, ...] = ()
-    """The log records of personal data erasures after `at`, which must be repeated."""
+    """The log records of the erasures after `at`, if a release before 1.3.0 began the restore."""
     pause_sales: bool = False
+    skip_after_ms: int | None = None
+    suspend_access: bool = False
 
 
 class Moved(msgspec.Struct, frozen=True):
@@ -80,6 +82,11 @@ class DataDirectory:
     @property
     def vault(self) -> Path:
         return self.path / "vault.db"
+
+    @property
+    def later(self) -> Path:
+        """The directory with a copy of the newest surviving databases, during a restore."""
+        return self.path / "later"
 
     @property
     def marker(self) -> Path:

@@ -77,7 +77,9 @@ def build_notification_service(
         clock=ports.clock,
         entropy=ports.entropy,
         settings=notification_config(config, port, ports.signer),
-        stores=notification_stores_of(config, ports.notification_settings, ports.notices, accounts, stack),
+        stores=notification_stores_of(
+            config, ports.notification_settings, ports.notices, accounts, ports.documents, stack
+        ),
         brandings=brandings,
         presentations=PresentationStore(ports.documents, ports.signer, ports.entropy, ports.clock),
         attachments=attachments,

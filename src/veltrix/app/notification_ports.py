@@ -22,6 +22,8 @@ from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory, master_key_of, signer_of
 from veltrix.app.service_settings import microsoft_login, notification_config, route_of
 from veltrix.config import Config
+from veltrix.foundation.records.restores import RestoreStore
+from veltrix.ports.documents import Documents
 from veltrix.ports.notification.accounts import MailAccounts
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.notices import Deliveries
@@ -122,6 +124,7 @@ def notification_stores_of(
     notification_settings: NotificationSettingsStore,
     notices: SqliteNotices | PostgresNotices,
     accounts: MailAccounts,
+    documents: Documents,
     stack: AsyncExitStack,
 ) -> NotificationStores:
     """The stores that the notification service uses for webhooks, mail accounts and admin actions."""
@@ -135,4 +138,5 @@ def notification_stores_of(
         webhook_transport=poster,
         secret_key=secret_key(config),
         router=router,
+        id_ranges=RestoreStore(documents).id_ranges,
     )

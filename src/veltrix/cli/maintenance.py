@@ -10,9 +10,12 @@ from __future__ import annotations
 import shlex
 import time
 from collections import Counter
+from collections.abc import Sequence
 from contextlib import closing
+from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -28,11 +31,13 @@ from veltrix.cli.common.options import (
     with_owner_login,
 )
 from veltrix.cli.common.output import Progress, console, print_json, print_line, print_text
+from veltrix.cli.later_changes import fetch_later_state, print_lost_access, review_changes
 
 if TYPE_CHECKING:
     from veltrix.config import Config
     from veltrix.ops.move import MoveReport
-    from veltrix.ops.restoring.repair import RestoreReport
+    from veltrix.ops.restoring.later_changes import AccessOptions
+    from veltrix.ops.restoring.repair import ListedChange, RestoreReport
 
 
 class HeldNoticeAction(StrEnum):
@@ -116,6 +121,31 @@ BackupKeys = Annotated[
 HeldNoticesOption = Annotated[
     HeldNoticeAction | None, typer.Option("--held-notices", help="Only show, send or drop held notices.")
 ]
+LaterData = Annotated[
+    Path | None,
+    typer.Option(
+        "--later-data",
+        metavar="DIR",
+        exists=True,
+        file_okay=False,
+        help="Repeat the revocations and erasures of this old data directory.",
+    ),
+]
+SkipAfter = Annotated[
+    str | None,
+    typer.Option(
+        "--skip-after", metavar="TIME", help="Do not repeat the removals and erasures after this time."
+    ),
+]
+Preview = Annotated[
+    bool, typer.Option("--preview", help="List the later changes, and stop before they are repeated.")
+]
+SuspendAccess = Annotated[
+    bool,
+    typer.Option(
+        "--suspend-access", help="Suspend members, keys, helpers' links and endpoints until confirmed."
+    ),
+]
 CheckOnly = Annotated[
     bool, typer.Option("--check", help="Only show what is still open, and the verdict. The services may run.")
 ]
@@ -131,6 +161,10 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     master_key: MasterKey = None,
     passwords: PasswordsFile = None,
     pause_sales: PauseSales = False,
+    later_data: LaterData = None,
+    skip_after: SkipAfter = None,
+    preview: Preview = False,
+    suspend_access: SuspendAccess = False,
     trial: Trial = False,
     new_log: NewLog = False,
     new_keys: NewKeys = False,
@@ -140,37 +174,41 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
 ) -> None:
     """Put a backup back, and make the stores consistent. The services must be stopped.
 
-    Decides missing commands again, repeats erasures, and takes over payments and refunds from the providers.
-    Notices that may have been sent are held until `--held-notices send` or `drop`. Exit code 0 if the
-    services can be started. Every run counts as a new restore: to get only the verdict, use `--check`, whose
-    exit code is also 1 while items are open.
+    Decides missing commands again, repeats the later revocations and erasures that it can read, and takes
+    over payments and refunds from the providers. Notices that may have been sent are held until
+    `--held-notices send` or `drop`. Exit code 0 if the services can be started. Every run counts as a new
+    restore: to get only the verdict, use `--check`, whose exit code is also 1 while items are open.
     """
     config = load_config(file, data=data, isolate_trial=False).config
-    changes = bool(backup or keys or replica or pause_sales or trial)
+    compares = bool(later_data or skip_after or preview)
+    changes = bool(backup or keys or replica or pause_sales or trial or suspend_access or compares)
     _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
+    if compares:
+        _require_one_machine(config)
+    skip_after_ms = round(_past_time("--skip-after", skip_after).timestamp() * 1000) if skip_after else None
     _mark_trial(config, is_wanted=trial, has_source=bool(backup or replica))
     if replica or at or master_key:
-        _download_replica(
-            config, at, master_key, is_only_source=replica and not (backup or keys), quiet=as_json
-        )
+        is_only_source = replica and not (backup or keys)
+        _download_replica(config, at, master_key, is_only_source=is_only_source, quiet=as_json)
     if backup is not None:
         _copy_backup(config, backup, keys, quiet=as_json)
-    config = with_owner_login(
-        load_config(file, data=data).config, passwords
-    )  # a trial is isolated from here on
     _require_stores(config)
+    if not (config.clustered or held or check):
+        fetch_later_state(config, later_data, is_replacement=new_log or new_keys, quiet=as_json)
+    config = with_owner_login(load_config(file, data=data).config, passwords)  # isolates a trial
     if held is not None:
         _handle_held_notices(config, held, as_json=as_json)
         return
     if check:
         raise typer.Exit(_check_restore(config, as_json=as_json))
-    report = _repair(config, new_log=new_log, new_keys=new_keys, pause_sales=pause_sales, quiet=as_json)
+    from veltrix.ops.restoring.later_changes import AccessOptions
+
+    review = partial(review_changes, config, preview=preview, as_json=as_json)
+    access = AccessOptions(skip_after_ms, suspend_access, review)
+    report = _repair(
+        config, access, new_log=new_log, new_keys=new_keys, pause_sales=pause_sales, quiet=as_json
+    )
     _print_restore(report, config, as_json=as_json)
-    if trial and report.can_start and not as_json:
-        directory = shlex.quote(str(config.data.directory))
-        typer.echo(
-            f"This trial copy contacts nobody. To see it: veltrix serve --port 8081 --data {directory}"
-        )
     raise typer.Exit(ExitCode.OK if report.can_start else ExitCode.NEGATIVE)
 
 
@@ -202,6 +240,33 @@ def _check_options(
             "run veltrix cluster prepare, which makes what is missing",
             ExitCode.USAGE,
         )
+
+
+def _require_one_machine(config: Config) -> None:
+    from veltrix.cli.common.failures import Failure
+
+    if config.clustered:
+        raise Failure(
+            "--later-data, --skip-after and --preview are for a data directory, not for a cluster",
+            "use --suspend-access, and let the owners confirm what may work again",
+            ExitCode.USAGE,
+        )
+
+
+def _past_time(option: str, text: str) -> datetime:
+    """Parse a time, which is local unless it has a UTC offset."""
+    from veltrix.cli.common.failures import Failure
+
+    try:
+        moment = datetime.fromisoformat(text).astimezone()
+    except ValueError:
+        raise Failure(
+            f"{option} {text} is not a time", 'write it like "2026-12-20 14:30"', ExitCode.USAGE
+        ) from None
+    if moment > (now := datetime.now().astimezone()):
+        problem = f"{option} {text} is in the future: this machine's time is {now:%Y-%m-%d %H:%M %Z}"
+        raise Failure(problem, 'add your UTC offset, like "2026-12-20 14:30+01:00"', ExitCode.USAGE)
+    return moment
 
 
 def _mark_trial(config: Config, *, is_wanted: bool, has_source: bool) -> None:
@@ -241,20 +306,30 @@ def _require_stores(config: Config) -> None:
 
 
 def _repair(
-    config: Config, *, new_log: bool, new_keys: bool, pause_sales: bool, quiet: bool
+    config: Config, access: AccessOptions, *, new_log: bool, new_keys: bool, pause_sales: bool, quiet: bool
 ) -> RestoreReport:
     """Replace what is lost, and make the stores consistent."""
     from veltrix.app.process import run_on_fast_loop
     from veltrix.ops.restoring import restore as restoring
 
     with Progress("Checking the stores", quiet=quiet) as progress:
+
+        def review(changes: Sequence[ListedChange]) -> None:
+            with progress.hidden():
+                access.review(changes)
+
+        options = replace(access, review=review)
         if new_keys:
             run_on_fast_loop(restoring.adopt_keys(config))
         if new_log:
-            report = run_on_fast_loop(restoring.adopt_log(config, progress.step, pause_sales=pause_sales))
+            report = run_on_fast_loop(
+                restoring.adopt_log(config, progress.step, pause_sales=pause_sales, access=options)
+            )
             if not restoring.is_restore_unfinished(config):
                 return report
-        return run_on_fast_loop(restoring.restore(config, progress.step, pause_sales=pause_sales))
+        return run_on_fast_loop(
+            restoring.restore(config, progress.step, pause_sales=pause_sales, access=options)
+        )
 
 
 def _check_restore(config: Config, *, as_json: bool) -> ExitCode:
@@ -318,7 +393,7 @@ def _download_replica(
     is_only_source: bool,
     quiet: bool,
 ) -> None:
-    """Download the replica into the data directory. `at` is local time unless it has a UTC offset."""
+    """Download the replica into the data directory."""
     from veltrix.adapters.master_key import parse_key, read_master_key
     from veltrix.app.data_directory import DataDirectory
     from veltrix.app.replica.setup import replica_of
@@ -330,15 +405,7 @@ def _download_replica(
         raise Failure("these options do not go together", remedy, ExitCode.USAGE)
     if not config.replica.url:
         raise Failure("no replica is configured", "set replica.url as on the lost machine", ExitCode.USAGE)
-    try:
-        moment = "" if at is None else datetime.fromisoformat(at).astimezone().isoformat()
-    except ValueError:
-        raise Failure(
-            f"--at {at} is not a time", 'write it like "2026-12-20 14:30"', ExitCode.USAGE
-        ) from None
-    if moment and datetime.fromisoformat(moment) > (now := datetime.now().astimezone()):
-        problem = f"--at {at} is in the future: this machine's time is {now:%Y-%m-%d %H:%M %Z}"
-        raise Failure(problem, 'add your UTC offset, like "2026-12-20 14:30+01:00"', ExitCode.USAGE)
+    moment = "" if at is None else _past_time("--at", at).isoformat()
     data = DataDirectory.of(config)
     replica = replica_of(config)
     if key_file is None and data.key_file.exists():
@@ -381,6 +448,7 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
     from rich.text import Text
 
     from veltrix.cli.common.open_items import print_open_items
+    from veltrix.config.trial import is_trial
 
     if as_json:
         print_json(report.to_json())
@@ -399,12 +467,7 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
     if advice := _held_notices_advice(report, data_option):
         print_line(advice)
     out.print(f"Audit: the ledger {'matches' if report.audit == 'PASS' else 'differs from'} the log.")
-    if lost_period := report.lost_period:
-        out.print(
-            f"If the data is from a backup, organizers must repeat their {' and '.join(lost_period.repeat)} "
-            f"from {lost_period.since} to {lost_period.until}.",
-            soft_wrap=True,
-        )
+    print_lost_access(report)
     if counts := Counter(report.counts):
         out.print(
             f"Compared {counts['payments']:,} online payments with their providers, and took over "
@@ -422,6 +485,8 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
         print_line(verdict, style="bold yellow")
     else:
         print_line(f"VERDICT FAIL: {report.reason}", style="bold red")
+    if report.can_start and is_trial(config):
+        print_text(f"This trial copy contacts nobody. To see it: veltrix serve --port 8081{data_option}")
 
 
 def _held_notices_advice(report: RestoreReport, data_option: str) -> str:

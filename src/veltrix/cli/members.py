@@ -43,12 +43,15 @@ def invite(
 ) -> None:
     """Add a member and print a link that signs them in. It works once, for 15 minutes.
 
-    A member with this address gets another link. Their role changes only with `--role`.
+    A member with this address gets another link. Their role changes only with `--role`, and a suspension
+    after a restore ends.
     """
     check_organizer(organizer)
     config = platform_config(file, data)
     refuse_alias(config, organizer)
     from veltrix.formats.formatting.email_addresses import InvalidAddress, accepted_email
+    from veltrix.foundation.records.suspensions import Suspensions
+    from veltrix.ops.stores import documents
     from veltrix.pages.console.common.sessions import Profile
 
     try:
@@ -65,6 +68,8 @@ def invite(
         else:
             member = replace(existing, role=role or existing.role)
         await sign_ins.members.save(member)
+        async with documents(config) as store:
+            await Suspensions(store).lift(organizer, member.id)
         return member.role, await sign_ins.create_link(member.id)
 
     public_url, _ = platform_urls(config)

@@ -81,6 +81,14 @@ class Members(Protocol):
         """Return whether there is any member."""
         ...
 
+    async def organizers(self) -> set[str]:
+        """Return the organizers that have a member."""
+        ...
+
+    async def tokens(self) -> set[str]:
+        """Return the tokens of all sessions and sign-in links."""
+        ...
+
     async def remove(self, member: str) -> bool:
         """Remove a member with all links and sessions; False if there is none."""
         ...

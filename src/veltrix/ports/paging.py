@@ -13,6 +13,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
+from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeFilter
 from veltrix.ports.queries import EventView, Filter, Queries
@@ -39,6 +40,13 @@ async def read_pages(
 
 def rows_of(pages: AsyncIterator[list[_Row]]) -> AsyncIterator[_Row]:
     return (row async for page in pages for row in page)
+
+
+def all_documents(documents: Documents, organizer: str, kind: str) -> AsyncIterator[Document]:
+    async def read(before: tuple[int, str] | None, limit: int) -> list[Document]:
+        return await documents.documents(Selection(organizer, kind, before=before), limit)
+
+    return rows_of(read_pages(read, None, lambda document: (document.created_ms, document.id)))
 
 
 def event_pages(queries: Queries, query: EventQuery, after: str = "") -> AsyncIterator[list[EventView]]:

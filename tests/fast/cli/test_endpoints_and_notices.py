@@ -15,6 +15,7 @@ import pytest
 from tests.support.messaging.notices import make_notice
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
+from veltrix.adapters.sqlite.database import query_file
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import notice_id
@@ -188,13 +189,20 @@ def test_endpoint_can_be_changed_and_its_secret_rotated(run_in_process, endpoint
 
 def test_ping_and_enable_queue_actions_and_suggest_next_command(run_in_process, endpoint, tmp_path):
     endpoint_id, _ = endpoint
+
+    def ping_notice(seq):
+        (outreach,) = tmp_path.rglob("outreach.db")
+        query = f"SELECT created_ms FROM orders WHERE seq = {seq}"
+        ((created_ms,),) = query_file(outreach, OutreachFile.kind, "orders", query)
+        return notice_id(ACTION_PARTITION, seq, endpoint_id, WEBHOOK, created_ms)
+
     output = json.loads(run_in_process("endpoint", "ping", endpoint_id, "--json", *DATA_OPTION).stdout)
-    assert output == {"order": 1, "notice": notice_id(ACTION_PARTITION, 1, endpoint_id, WEBHOOK)}
+    assert output == {"order": 1, "notice": ping_notice(1)}
     assert json.loads(run_in_process("endpoint", "enable", endpoint_id, "--json", *DATA_OPTION).stdout) == {
         "order": 2
     }
-    next_command = f"veltrix notice show {notice_id(ACTION_PARTITION, 3, endpoint_id, WEBHOOK)}"
-    assert next_command in run_in_process("endpoint", "ping", endpoint_id, *DATA_OPTION).stdout
+    advice = run_in_process("endpoint", "ping", endpoint_id, *DATA_OPTION).stdout
+    assert f"veltrix notice show {ping_notice(3)}" in advice
     assert (
         "veltrix notice replay --status dead"
         in run_in_process("endpoint", "enable", endpoint_id, *DATA_OPTION).stdout

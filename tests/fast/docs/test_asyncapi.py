@@ -54,7 +54,7 @@ def test_every_subscribable_kind_and_the_ping_have_a_described_message():
 
 @pytest.mark.parametrize("kind", sorted(PUBLIC_KINDS))
 def test_posted_fact_matches_only_its_own_schema(kind):
-    posted = json.loads(encode_public_fact(FACTS[kind], BASE_URL))
+    posted = json.loads(encode_public_fact(FACTS[kind], BASE_URL, ()))
     payload_validator(kind).validate(posted)
     other = "event.created" if kind != "event.created" else "event.ended"
     assert not payload_validator(other).is_valid(posted)

@@ -1,6 +1,10 @@
-"""`make season`: plays six months of three organizers under faults, and checks that nothing stays owed."""
+"""`make season`: plays six months of three organizers under faults, and checks that nothing stays owed.
+
+Each seed then plays a restart and restores on real storage.
+"""
 
 import argparse
+import asyncio
 import gc
 import secrets
 import sys
@@ -8,6 +12,7 @@ import time
 
 from tests.support.season.play import play
 from tests.support.season.programme import SEASON, SHORT_SEASON
+from tests.support.season.real_storage import play_on_real_storage
 
 
 def main() -> int:
@@ -27,6 +32,12 @@ def main() -> int:
         if options.trace:
             sys.stdout.writelines(f"{line}\n" for line in report.lines)
         sys.stdout.write(f"{report}\n{time.process_time() - began_s:.0f} s of CPU\n\n")
+        try:
+            asyncio.run(play_on_real_storage(seed))
+            sys.stdout.write("On real storage, no access returned, and no id was used twice.\n\n")
+        except AssertionError as broken:
+            report.violations.append(str(broken))
+            sys.stdout.write(f"✗ on real storage: {broken}\n\n")
         if report.violations:
             failed.append(seed)
     sys.stdout.write(f"{options.count - len(failed)} of {options.count} seasons kept all laws.\n")

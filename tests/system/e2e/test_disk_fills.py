@@ -14,6 +14,7 @@ from typing import Any
 import httpx
 import pytest
 
+from tests.support.access_kinds import Site
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, small_disk, until
 
@@ -70,3 +71,30 @@ async def test_every_tool_names_the_full_disk(tmp_path: Path) -> None:
             await until(lambda: any("disk_usable_again" in line for line in platform.tail), "room")
             await wait_for_status(200)
         assert await platform.stop() == 0
+
+
+async def test_the_doors_list_and_exports_work_while_the_only_disk_is_full(tmp_path: Path) -> None:
+    """The search and the documents are made by processes that start only now, and need temporary files."""
+    with small_disk(tmp_path / "disk", DISK_MIB) as disk:
+        platform = ServerProcess(disk / "data")
+        platform.settings["TMPDIR"] = str(disk)
+        await platform.start()
+        try:
+            site = Site(platform.public, await platform.key())
+            await site.open_event()
+            _, email = await site.order()
+            cookie = await site.submit((await site.invite("owner"))[1])
+            fill(disk / "filler")
+            event = f"/events/{site.event}"
+            people = await site.send("GET", f"/console{event}/people?q=buyer", cookie=cookie)
+            assert email in people.text
+            starts = {
+                "attendance-list": b"%PDF",
+                "export?format=readable": b"PK",
+                "export?format=csv": b"id,",
+            }
+            for path, start in starts.items():
+                response = await site.send("GET", f"/v1{event}/{path}", site.key)
+                assert response.content.startswith(start), (path, response.text, platform.tail)
+        finally:
+            await platform.stop()

@@ -40,6 +40,14 @@ class MemoryMembers:
         self._check_open()
         return bool(self._members)
 
+    async def organizers(self) -> set[str]:
+        self._check_open()
+        return {member.organizer for member in self._members.values()}
+
+    async def tokens(self) -> set[str]:
+        self._check_open()
+        return {*self._sessions, *self._links}
+
     async def remove(self, member: str) -> bool:
         self._check_open()
         self._links = {token: link for token, link in self._links.items() if link.member != member}

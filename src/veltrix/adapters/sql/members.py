@@ -58,6 +58,13 @@ class SqlMembers:
     async def has_any(self) -> bool:
         return bool(await self._tables.read("SELECT 1 FROM registration.members LIMIT 1"))
 
+    async def organizers(self) -> set[str]:
+        return {row[0] for row in await self._tables.read("SELECT organizer FROM registration.members")}
+
+    async def tokens(self) -> set[str]:
+        query = "SELECT token FROM registration.sessions UNION SELECT token FROM registration.sign_ins"
+        return {row[0] for row in await self._tables.read(query)}
+
     async def remove(self, member: str) -> bool:
         async def remove(run: Run) -> bool:
             await run("DELETE FROM registration.sign_ins WHERE member = $1", member)

@@ -69,7 +69,12 @@ async def build(setup: EngineSetup) -> ServiceProcess:
         entropy=setup.entropy,
         settings=notification_config(setup.config, None, signer),
         stores=notification_stores_of(
-            setup.config, SqlNotificationSettings(PostgresTables(postgres)), notices, accounts, setup.stack
+            setup.config,
+            SqlNotificationSettings(PostgresTables(postgres)),
+            notices,
+            accounts,
+            documents,
+            setup.stack,
         ),
         brandings=brandings,
         presentations=PresentationStore(documents, signer, setup.entropy, setup.clock),

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final
 
@@ -109,6 +111,15 @@ class Progress:
             self._title, self._last_refresh_s = title, 0.0
             self._bar.update(self._task, description=title)
         self.update(done, total)
+
+    @contextmanager
+    def hidden(self) -> Iterator[None]:
+        """Hide the bar while the command prints or asks something."""
+        if self._bar is not None:
+            self._bar.stop()
+        yield
+        if self._bar is not None:
+            self._bar.start()
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

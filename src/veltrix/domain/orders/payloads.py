@@ -16,6 +16,14 @@ class OwnedPayload(NamedTuple):
     """The keyed hash of the owner's e-mail address; None for invoice data."""
 
 
+def payload_of(registration: Registration, ticket_number: int | None) -> OwnedPayload:
+    """The data of a ticket's own holder, or else of the contact."""
+    for ticket in registration.seats:
+        if ticket.number == ticket_number and ticket.box is not None:
+            return OwnedPayload(ticket.box, ticket.person or registration.person)
+    return OwnedPayload(registration.box, registration.person)
+
+
 def payloads_of(registration: Registration) -> Iterator[OwnedPayload]:
     """All encrypted data that a registration stores."""
     yield OwnedPayload(registration.box, registration.person)

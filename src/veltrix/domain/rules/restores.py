@@ -33,12 +33,16 @@ def mark_restored(context: Context, body: MarkRestored) -> StepResult:
 
 def invoice_range(restored_ms: int) -> str:
     """Return the text between prefix and number on invoices issued after this restore, such as `GJ4K7P-`."""
+    return f"{restore_code(restored_ms)}-"
+
+
+def restore_code(restored_ms: int) -> str:
     seconds = restored_ms // 1000
     name = ""
     for _ in range(_RANGE_CHARS):
         seconds, digit = divmod(seconds, len(_ALPHABET))
         name = _ALPHABET[digit] + name
-    return f"{name}-"
+    return name
 
 
 def ticket_numbers_to_skip(since_ms: int, restored_ms: int, skipped_before: int) -> int:

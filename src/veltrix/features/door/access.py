@@ -35,6 +35,7 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.actors import ActorDirectory
 from veltrix.foundation.records.creators import Creators
 from veltrix.foundation.records.store import Record, RecordStore
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.schemas.registration_requests import Key, check_line, parse_instant
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.authentication import has_scope
@@ -43,6 +44,7 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import Created, HttpRequest, json_response
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.documents import Documents
+from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Entropy
 
@@ -216,7 +218,9 @@ class DoorAccess:
         tickets: DoorTicketReader,
         series: SeriesStore,
         event_cache: EventCache,
+        suspensions: Suspensions,
     ) -> None:
+        self._suspensions = suspensions
         self._event_cache = event_cache
         self._ports = ports
         self._settings = settings
@@ -370,7 +374,10 @@ class DoorAccess:
         if link is not None:
             await self.links.remove(organizer, door_id)
         for device in affected:
-            await self.devices.update(organizer, device.id, _revoked, self._ports.clock.now_ms())
+            await self.revoke_device(organizer, device.id)
+
+    async def revoke_device(self, organizer: str, device_id: str) -> None:
+        await self.devices.update(organizer, device_id, _revoked, self._ports.clock.now_ms())
 
     async def dates_of(self, organizer: str, series_id: str) -> list[Occurrence]:
         """Return a series' occurrences, earliest first. Cancelled ones are included, to allow refunds."""
@@ -389,6 +396,7 @@ class DoorAccess:
             *(occurrence.event for occurrence in occurrences),
         ):
             return None
+        await self._suspensions.refuse(link.document.organizer, link.id)
         return link if await self._unexpired_links([link]) else None
 
     async def _unexpired_links(self, links: Iterable[Record[DoorLink]]) -> list[Record[DoorLink]]:
@@ -544,10 +552,11 @@ class DoorAccess:
         await self._refresh_device_expiry(device)
         if device.value.until_ms <= now_ms or await self._has_ended(device):
             return None
-        if (
-            device.value.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms
-        ):  # losing to a concurrent update is harmless
-            await self.devices.change(device, msgspec.structs.replace(device.value, seen_ms=now_ms))
+        if device.value.link:
+            await self._suspensions.refuse(device.document.organizer, device.value.link)
+        if device.value.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
+            with suppress(PortError):  # a full disk or a concurrent update loses only this time
+                await self.devices.change(device, msgspec.structs.replace(device.value, seen_ms=now_ms))
         return device
 
     async def rights(self, key: ApiKey) -> DoorRights:

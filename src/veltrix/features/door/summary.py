@@ -17,6 +17,7 @@ from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.features.door.sale_schemas import DoorReceipt, DoorSummaryOut, DoorTotal
 from veltrix.features.door.ticket_list import DoorTicket, DoorTicketReader
 from veltrix.features.journal.journal import Journal
+from veltrix.features.journal.operations import catch_up
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.authentication import has_scope
 from veltrix.foundation.web.operations import ORGANIZER, Operation
@@ -46,7 +47,7 @@ class DoorSummaryOperations:
     )
     async def read(self, key: ApiKey, event: Event) -> DoorSummaryOut:
         # Bring the journal up to date, so that the totals include the latest sales.
-        await self._journal.catch_up()
+        await catch_up(self._journal, for_console=key.is_member)
         addons_and_donations = {
             ticket_type.key for ticket_type in event.spec.categories if not ticket_type.is_for_people
         }

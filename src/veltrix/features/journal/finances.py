@@ -164,7 +164,7 @@ class FinanceOperations:
     )
     async def totals(self, request: HttpRequest, key: ApiKey, query: Query) -> JournalTotalList:
         selection = _parse_month_filter(key, query)
-        await catch_up(self._journal)
+        await catch_up(self._journal, for_console=key.is_member)
         by_currency = defaultdict[str, dict[str, Totals]](dict)
         for (event, currency), totals in (await self._journal.totals(selection)).items():
             by_currency[currency][event] = totals
@@ -265,7 +265,7 @@ class FinanceOperations:
     async def list_payments(self, request: HttpRequest, key: ApiKey, query: Query) -> JournalPaymentPage:
         selection = _parse_month_filter(key, query)
         before = _parse_position(query, key.organizer)
-        await catch_up(self._journal)
+        await catch_up(self._journal, for_console=key.is_member)
         transactions, last_position = await self._transaction_page(selection, before, page_size(query))
         items = [await self._payment(key, transaction, request.language) for transaction in transactions]
         position = last_position and ".".join(map(str, (last_position.day, *last_position.position)))

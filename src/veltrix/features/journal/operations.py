@@ -18,12 +18,14 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.features.journal.journal import Journal
 from veltrix.features.journal.schemas import JournalPage, OrderOut, journal_row_out, order_out
 from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.web.cursors import encode_cursor, match_cursor, page_size
 from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.errors import PortError
 from veltrix.ports.journal import RowFilter, RowPosition
 from veltrix.ports.queries import Queries
 
@@ -32,10 +34,13 @@ _POSITION: Final = re.compile(r"(\d{1,18})\.(\d{1,5})\.(\d{1,18})\.(\d{1,9})", r
 
 
 class JournalOperations:
-    def __init__(self, queries: Queries, event_cache: EventCache, journal: Journal) -> None:
+    def __init__(
+        self, queries: Queries, event_cache: EventCache, journal: Journal, restores: RestoreStore
+    ) -> None:
         self._queries = queries
         self._event_cache = event_cache
         self._journal = journal
+        self._restores = restores
 
     @Operation(
         "GET",
@@ -82,7 +87,7 @@ class JournalOperations:
         problems=("unknown_order", "overloaded"),
     )
     async def get_order(self, request: HttpRequest, order_id: str) -> OrderOut:
-        await catch_up(self._journal)
+        await catch_up(self._journal, for_console=request.organizer_key.is_member)
         return order_out(order_id, await self._registrations(request))
 
     @Operation(
@@ -130,16 +135,23 @@ class JournalOperations:
         next_cursor = None
         if len(rows) > limit:
             next_cursor = encode_cursor("journal", owner, ".".join(map(str, rows[limit - 1].position)))
-        return JournalPage([journal_row_out(row) for row in rows[:limit]], next_cursor)
+        id_ranges = await self._restores.id_ranges()
+        return JournalPage([journal_row_out(row, id_ranges) for row in rows[:limit]], next_cursor)
 
 
-async def catch_up(journal: Journal) -> None:
-    """Wait for the journal to catch up. Raises `Problem` on timeout, as while old data is converted."""
+async def catch_up(journal: Journal, *, for_console: bool = False) -> None:
+    """Wait for the journal to catch up. Raises `Problem` on timeout, as while old data is converted.
+
+    If the journal cannot be written, the console shows the stored rows, below a notice.
+    """
     try:
         async with asyncio.timeout(limits.WAIT_DEFAULT_S):
             await journal.catch_up()
     except TimeoutError:
         raise Problem("overloaded").retry_after(10) from None
+    except PortError:
+        if not for_console:
+            raise
 
 
 def _parse_day(query: dict[str, str], name: str) -> str:

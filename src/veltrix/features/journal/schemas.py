@@ -15,6 +15,7 @@ from veltrix.domain.accounts.journal import Charge, EntryKind
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.statement import order_statement
+from veltrix.formats.encoding.id_ranges import IdRanges, id_suffix
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ports.journal import JournalRow
 
@@ -113,7 +114,7 @@ class OrderOut(msgspec.Struct):
     charged_back_minor: int
 
 
-def journal_row_out(stored: JournalRow) -> JournalRowOut:
+def journal_row_out(stored: JournalRow, id_ranges: IdRanges) -> JournalRowOut:
     row = stored.row
     charge = None
     entry = None
@@ -131,8 +132,9 @@ def journal_row_out(stored: JournalRow) -> JournalRowOut:
             to_pot=row.to_pot,
             to_seat=row.to_seat or None,
         )
+    suffix = id_suffix(id_ranges, stored.partition, stored.seq)
     return JournalRowOut(
-        id=f"{stored.partition}.{stored.seq}.{stored.index}",
+        id=f"{stored.partition}.{stored.seq}.{stored.index}{suffix}",
         recorded_at=format_timestamp(stored.at_ms),
         day=row.day,
         event=stored.event,

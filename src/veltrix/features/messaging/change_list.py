@@ -241,7 +241,7 @@ class ChangeListOperations:
         The read size doubles, so that a partition's cost is proportional to its share of the page.
         """
         source_index = _FIRST_PARTITION_INDEX + partition
-        base_url = self._links.base_url
+        base_url, id_ranges = self._links.base_url, await self._restores.id_ranges()
         after_seq = cursor.last_seq(source_index) // _POSITIONS_PER_FACT
         read_size = 2
         while after_seq < last_seq and (
@@ -255,9 +255,9 @@ class ChangeListOperations:
                     position = (numbered_fact.seq - 1) * _POSITIONS_PER_FACT + index + 1
                     if position > cursor.last_seq(source_index):
                         body = (
-                            encode_fact_change(numbered_fact, index, base_url)
+                            encode_fact_change(numbered_fact, index, base_url, id_ranges)
                             if index
-                            else encode_public_fact(numbered_fact, base_url)
+                            else encode_public_fact(numbered_fact, base_url, id_ranges)
                         )
                         yield _Entry(
                             numbered_fact.log_time_ms,

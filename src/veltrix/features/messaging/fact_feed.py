@@ -20,6 +20,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.formats.encoding.public_facts import CloudEvent, is_public, public_fact
 from veltrix.foundation.commands.settings import LiveSettings
+from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.web.cursors import page_size
 from veltrix.foundation.web.operations import CURSOR, LIMIT, NOTICES, Operation, QueryParam
 from veltrix.foundation.web.problems import Problem
@@ -70,10 +71,11 @@ _AFTER: Final = QueryParam(
 
 
 class FactFeedOperations:
-    def __init__(self, log: Log, queries: Queries, settings: LiveSettings) -> None:
+    def __init__(self, log: Log, queries: Queries, settings: LiveSettings, restores: RestoreStore) -> None:
         self._log = log
         self._queries = queries
         self._settings = settings
+        self._restores = restores
 
     @Operation(
         "GET",
@@ -132,6 +134,7 @@ class FactFeedOperations:
         key = request.organizer_key
         head = await queries.head(partition)
         last_published_seq = 0 if head is None else head.relayed_seq
+        base_url, id_ranges = self._settings.current.base_url, await self._restores.id_ranges()
         read_count = 0
         while position.last_seq(partition) < last_published_seq:
             page_limit = min(
@@ -152,7 +155,7 @@ class FactFeedOperations:
                 fact = numbered_fact.fact
                 visible = fact.organizer == key.organizer and key.can_access_event(fact.event)
                 if visible and is_public(fact):
-                    items.append(public_fact(numbered_fact, self._settings.current.base_url))
+                    items.append(public_fact(numbered_fact, base_url, id_ranges))
         return read_count, False
 
 

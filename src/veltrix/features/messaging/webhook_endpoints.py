@@ -443,7 +443,11 @@ class EndpointService:
         )
         response = Ordered(action_number)
         if kind is AdminActionKind.PING:
-            response.notice = ping_id(action_number, endpoint.id)
+            # A repeated request finds the first one's action, which has an earlier time.
+            (stored,) = await self.notification_ports.notification_settings.actions(
+                action_number - 1, limit=1
+            )
+            response.notice = ping_id(stored)
         return response
 
     async def end_secret(self, endpoint: Endpoint, secret_id: str) -> None:

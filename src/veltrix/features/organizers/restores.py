@@ -1,12 +1,12 @@
 """API operations for organizers after a backup was restored.
 
 Changes made after the backup may be lost, so a restore pauses ticket sales and lottery draws. Organizers read
-here which period was lost, and resume their events.
+here which period was lost, resume their events, and confirm the access that the restore has suspended.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
 import msgspec
@@ -17,13 +17,16 @@ from veltrix.domain.commands import OpenEvent
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.records.restores import Pause, RestoreStore
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.web.authentication import has_scope, require_scope
 from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.notification.settings import Endpoints
 from veltrix.ports.queries import Queries
 
-_Events = Annotated[list[str], Meta(max_length=limits.PAGE_MAX_ROWS)]
+_Ids = Annotated[list[str], Meta(max_length=limits.PAGE_MAX_ROWS)]
 
 
 class RestoreOut(msgspec.Struct):
@@ -36,16 +39,18 @@ class RestoreOut(msgspec.Struct):
     paused_sales: list[str]
     paused_draws: list[str]
     acknowledged: bool
+    suspended: list[str] = []
 
 
 class RestoreDecision(msgspec.Struct, forbid_unknown_fields=True):
     """`resume_sales` reopens paused events, `keep_closed` leaves them closed, and `run_draws` lets their
     draws run. `acknowledge` dismisses the task that names the lost period."""
 
-    resume_sales: _Events = []
-    keep_closed: _Events = []
-    run_draws: _Events = []
+    resume_sales: _Ids = []
+    keep_closed: _Ids = []
+    run_draws: _Ids = []
     acknowledge: bool = False
+    confirm: _Ids = []
 
 
 @dataclass(frozen=True)
@@ -54,6 +59,8 @@ class PauseOperations:
     event_cache: EventCache
     commands: SystemCommands
     restores: RestoreStore
+    suspensions: Suspensions
+    endpoints: Endpoints
 
     @Operation(
         "GET",
@@ -77,13 +84,14 @@ class PauseOperations:
             paused[Pause.SALES],
             paused[Pause.DRAW],
             acknowledged=not await self.restores.is_announced(key.organizer),
+            suspended=await self.suspensions.ids(key.organizer) if has_scope(key, Scope.ADMIN) else [],
         )
 
     @Operation(
         "POST",
         "/v1/restore/resolve",
         "resolveRestore",
-        "Resume sales and draws after a restore",
+        "Resume sales, draws and access after a restore",
         ORGANIZER,
         "Register lost buyers again first, with `while_closed`, or their seats are sold twice. "
         "A draw mails its results at once. "
@@ -94,6 +102,8 @@ class PauseOperations:
         returns="What is still paused",
     )
     async def resolve(self, key: ApiKey, body: RestoreDecision) -> RestoreOut:
+        if body.confirm:
+            await self._confirm(require_scope(key, Scope.ADMIN).organizer, set(body.confirm))
         chosen = {Pause.SALES: {*body.resume_sales, *body.keep_closed}, Pause.DRAW: set(body.run_draws)}
         for event, pause in await self.restores.paused(self.queries, key.organizer):
             if not key.can_access_event(event.id) or event.id not in chosen[pause]:
@@ -109,3 +119,11 @@ class PauseOperations:
         if body.acknowledge and not key.events:
             await self.restores.acknowledge(key.organizer)
         return await self.read(key)
+
+    async def _confirm(self, organizer: str, access_ids: set[str]) -> None:
+        suspended = access_ids.intersection(await self.suspensions.ids(organizer))
+        for endpoint in await self.endpoints.endpoints(organizer):
+            if endpoint.id in suspended:
+                await self.endpoints.put_endpoint(replace(endpoint, enabled=True))
+        for access_id in sorted(suspended):
+            await self.suspensions.lift(organizer, access_id)

@@ -96,6 +96,7 @@ class PaymentListOperations:
         # Read the rows from the start, because the offset applies to the merged list.
         orders = await self._orders.of_event(event.id)
         movements, total = await orders.movements(offset + limit)
+        await catch_up(self._journal, for_console=key.is_member)
         journal_movements = await self._only_in_journal(event)
         merged = sorted(
             [*journal_movements, *movements], key=lambda item: (item.at_ms, item.registration), reverse=True
@@ -141,7 +142,6 @@ class PaymentListOperations:
 
         The journal is append-only, so only new rows are read for a recently listed event.
         """
-        await catch_up(self._journal)
         position, rows = self._journal_cache.pop(event.id, (None, []))
         async for journal_row in self._journal.scan(
             RowFilter(event.organizer, events=frozenset({event.id})), position

@@ -31,6 +31,24 @@ def record_permissions(person: Person, form: Form, form_version: int, time: str 
     person.consents = list(consents.values())
 
 
+def given_consents(person: Person, form: Form) -> set[str]:
+    """Return the keys of the consents and permissions that hold."""
+    permitted = {key for key, allowed in _permission_answers(person, form) if allowed}
+    return permitted | {consent.key for consent in person.consents if consent.withdrawn is None}
+
+
+def withdraw_consent(person: Person, key: str, time: str) -> None:
+    """Withdraw a consent, and change the answer that gave it."""
+    person.consents = [
+        msgspec.structs.replace(consent, withdrawn=time) if consent.key == key else consent
+        for consent in person.consents
+    ]
+    question, _, position = key.partition(".")
+    for place, answers in enumerate((person.answers, *person.seat_answers)):
+        if answers and answers.get(question) is True and str(place) == (position or "0"):
+            answers[question] = False
+
+
 def _permission_answers(person: Person, form: Form) -> Iterator[tuple[str, bool]]:
     """Yield each consent key, and whether the permission is granted."""
     for question in form.questions:

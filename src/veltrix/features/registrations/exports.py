@@ -7,19 +7,23 @@ per "seat", which is the API's name for a ticket.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import EventSpec, EventStatus, QuestionScope
+from veltrix.domain.credentials import Signer
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.registrations.readable_rows import ReadableRows, place_cell, place_columns
 from veltrix.features.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
 from veltrix.features.registrations.selections import (
     FILTER_PARAMS,
+    SEARCH_PARAMS,
     parse_filter,
+    select_registration_ids,
 )
 from veltrix.formats.formatting.formats import language_of
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
@@ -51,6 +55,8 @@ _BYTE_ORDER_MARK: Final = "\ufeff"
 _FORMATS: Final = ("ndjson", "csv", "excel", "xlsx", "readable")
 _WORKBOOK_FORMATS: Final = ("xlsx", "readable")
 _ROW_UNITS: Final = ("registration", "seat")
+_SEARCH_PARAMS: Final = [param for param in SEARCH_PARAMS if param.name != "metadata"]
+"""In a download, `metadata` selects columns."""
 _encoder = msgspec.json.Encoder()
 
 
@@ -62,7 +68,9 @@ class RegistrationExports:
         rows: RegistrationRows,
         isolation: Isolation,
         people: PeopleSearch,
+        signer: Signer,
     ) -> None:
+        self._signer = signer
         self._queries = queries
         self._event_cache = event_cache
         self._isolation = isolation
@@ -91,6 +99,7 @@ class RegistrationExports:
                 {"type": "string", "enum": [*_FORMATS], "default": "ndjson"},
             ),
             *FILTER_PARAMS,
+            *_SEARCH_PARAMS,
             QueryParam(
                 "metadata",
                 "Metadata keys that get a column, separated by commas. Default: all.",
@@ -116,31 +125,37 @@ class RegistrationExports:
         if len(metadata_keys) > limits.METADATA_MAX_KEYS:
             raise invalid_query("metadata", "too_many", most=limits.METADATA_MAX_KEYS)
         cached_event = await load_own_event(self._event_cache, request)
-        row_filter = parse_filter(cached_event.event, query)
+        pages = await self._selected_pages(cached_event.event, query)
         suffix = {"excel": "csv", "readable": "xlsx"}.get(file_format, file_format)
         headers = [attachment(f"{cached_event.event.spec.slug}-{by}s.{suffix}")]
         if "metadata" not in query and file_format != "ndjson":
             metadata_keys = await self.metadata_keys(cached_event.event.id)
         if file_format in _WORKBOOK_FORMATS:
-            sheet = self._build_sheet(
-                cached_event, self.pages(row_filter), by, file_format, metadata_keys, request.language
-            )
+            sheet = self._build_sheet(cached_event, pages(), by, file_format, metadata_keys, request.language)
             workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, sheet))
             return xlsx_export.download(workbook, headers)
         if file_format == "ndjson":
-            return StreamingResponse(
-                lambda: self._json_lines(cached_event, self.pages(row_filter), by), _NDJSON, headers
-            )
+            return StreamingResponse(lambda: self._json_lines(cached_event, pages(), by), _NDJSON, headers)
         columns = _columns(cached_event.event.spec, by, metadata_keys)
         return StreamingResponse(
             lambda: self._csv_lines(
                 columns,
-                self._cell_pages(cached_event, self.pages(row_filter), by, columns),
+                self._cell_pages(cached_event, pages(), by, columns),
                 file_format == "excel",
             ),
             _CSV,
             headers,
         )
+
+    async def _selected_pages(self, event: Event, query: Query) -> Callable[[], RegistrationBatches]:
+        """Return a function that reads the selection. Only a search needs the index."""
+        all_pages = partial(self.pages, parse_filter(event, query))
+        if not any(param.name in query for param in _SEARCH_PARAMS):
+            return all_pages
+        names = [param.name for param in (*FILTER_PARAMS, *_SEARCH_PARAMS)]
+        selection = {name: query[name] for name in names if name in query}
+        ids = set(await select_registration_ids(self._people, self._signer, event, selection))
+        return lambda: ([order for order in page if order.id in ids] async for page in all_pages())
 
     async def metadata_keys(self, event: str) -> list[str]:
         """Return the metadata keys of the event's registrations, the most frequent first. Waits until the

@@ -29,6 +29,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
+from veltrix.formats.encoding.id_ranges import IdRanges
 from veltrix.formats.encoding.public_facts import PublicDecision, PublicEvent, PublicRegistration, public_fact
 from veltrix.formats.encoding.wire import FACT_VERSION, rfc3339
 
@@ -228,10 +229,12 @@ def _refund_changes(numbered_fact: NumberedFact, account: Account) -> Iterator[F
             yield FactChange(ChangeKind.REFUND_SENT, refund.id, refund)
 
 
-def encode_fact_change(numbered_fact: NumberedFact, position: int, base_url: str) -> bytes:
+def encode_fact_change(
+    numbered_fact: NumberedFact, position: int, base_url: str, id_ranges: IdRanges
+) -> bytes:
     """Encode the webhook body for the change at the 1-based `position` in `changes_of(numbered)`."""
     change = changes_of(numbered_fact)[position - 1]
-    fact = public_fact(numbered_fact, base_url)
+    fact = public_fact(numbered_fact, base_url, id_ranges)
     registration = numbered_fact.fact.registration
     data = ChangeData(fact.data.organizer, fact.data.event, fact.data.registration, fact.data.event_after)
     if registration is None:

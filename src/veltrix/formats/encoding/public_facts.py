@@ -19,6 +19,7 @@ from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.notices import fan_out
 from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
 from veltrix.domain.statement import recorded_amounts
+from veltrix.formats.encoding.id_ranges import IdRanges, id_suffix
 from veltrix.formats.encoding.wire import FACT_VERSION, rfc3339
 
 MEDIA_TYPE: Final = "application/cloudevents+json"
@@ -200,13 +201,13 @@ def is_public(fact: Fact) -> bool:
     return fact.kind in PUBLIC_KINDS and (fact.kind is not FactKind.EVENT_REMINDED or bool(fan_out(fact)))
 
 
-def public_fact(numbered: NumberedFact, base_url: str) -> CloudEvent:
+def public_fact(numbered: NumberedFact, base_url: str, id_ranges: IdRanges) -> CloudEvent:
     """A fact as published; `base_url` is the URL of the API, without a trailing slash."""
     fact = numbered.fact
     registration = fact.registration
     cloud_event = CloudEvent(
         specversion="1.0",
-        id=f"{numbered.partition}-{numbered.seq}",
+        id=f"{numbered.partition}-{numbered.seq}{id_suffix(id_ranges, numbered.partition, numbered.seq)}",
         source=base_url,
         type=_TYPES[fact.kind],
         time=rfc3339(numbered.log_time_ms),
@@ -229,9 +230,9 @@ def public_fact(numbered: NumberedFact, base_url: str) -> CloudEvent:
     return cloud_event
 
 
-def encode_public_fact(numbered: NumberedFact, base_url: str) -> bytes:
+def encode_public_fact(numbered: NumberedFact, base_url: str, id_ranges: IdRanges) -> bytes:
     """`public_fact` as JSON. One fact always yields the same bytes."""
-    return _encoder.encode(public_fact(numbered, base_url))
+    return _encoder.encode(public_fact(numbered, base_url, id_ranges))
 
 
 def encode_ping(ping: str, organizer: str, endpoint: str, at_ms: int, base_url: str) -> bytes:

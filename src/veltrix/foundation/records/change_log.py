@@ -21,18 +21,16 @@ class RecordChangeLog:
         self._records = RecordStore(ports.documents, signer, ports.entropy, KIND, RecordChange)
         self._clock = ports.clock
 
-    async def append(self, change: RecordChange) -> None:
-        """Store a change, unless the log has its id. Times never decrease, even if clocks differ."""
+    async def append(self, key: str, change: RecordChange) -> None:
+        """Store a change, unless the log has its key. Times never decrease, even if clocks differ."""
         organizer = change.data.organizer
         while True:  # each conflict means that another writer has finished
             last_ms, number = await self.last(organizer)
-            # Records are indexed by the change's id (`about`), so this finds a duplicate.
-            if await self._records.latest(organizer, [change.id]):
+            # Records are indexed by the change's key (`about`), so this finds a duplicate.
+            if await self._records.latest(organizer, [key]):
                 return
             at_ms = max(last_ms, self._clock.now_ms())
-            if await self._records.put(
-                organizer, _record_id(number + 1), None, change, at_ms, about=change.id
-            ):
+            if await self._records.put(organizer, _record_id(number + 1), None, change, at_ms, about=key):
                 return
 
     async def last(self, organizer: str, before: tuple[int, str] | None = None) -> tuple[int, int]:

@@ -17,6 +17,7 @@ from veltrix.domain.rules_versions import Since
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, RecordChange
 from veltrix.foundation.records.change_log import RecordChangeLog
 from veltrix.foundation.records.notes import NoteChange
+from veltrix.foundation.records.restores import RestoreStore
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
@@ -38,9 +39,15 @@ def required_rules_version(kind: str) -> int:
 
 class RecordWebhooks:
     def __init__(
-        self, queries: Queries, clock: Clock, notification: NotificationPorts, change_log: RecordChangeLog
+        self,
+        queries: Queries,
+        clock: Clock,
+        notification: NotificationPorts,
+        change_log: RecordChangeLog,
+        restores: RestoreStore,
     ) -> None:
         self._change_log = change_log
+        self._restores = restores
         self._queries = queries
         self._clock = clock
         self._settings = notification.notification_settings
@@ -77,24 +84,21 @@ class RecordWebhooks:
         """
         if not changes:
             return
-        record_changes = [
-            RecordChange(
-                blake2b(f"{kind} {subject} {idempotency_key}".encode(), digest_size=16).hexdigest(),
-                kind,
-                subject,
-                data,
-            )
-            for subject, data in changes.items()
-        ]
+        # A lost change may have had the same key, so the id also names the last restore.
+        suffix = f"-{restore.code}" if (restore := await self._restores.last()) else ""
+        changes_by_key: dict[str, RecordChange] = {}
+        for subject, data in changes.items():
+            key = blake2b(f"{kind} {subject} {idempotency_key}".encode(), digest_size=16).hexdigest()
+            changes_by_key[key] = RecordChange(key + suffix, kind, subject, data)
         if kind.startswith(_LISTED_KINDS):
-            for change in record_changes:
-                await self._change_log.append(change)
+            for key, change in changes_by_key.items():
+                await self._change_log.append(key, change)
         endpoint_ids = await self.endpoints_for(organizer, kind)
         if not endpoint_ids or not await self._is_supported(kind):
             return
         actions = list[AdminAction]()
         now_ms = self._clock.now_ms()
-        for change in record_changes:
+        for key, change in changes_by_key.items():
             payload = msgspec.json.encode(change)
             actions += [
                 AdminAction(
@@ -103,7 +107,7 @@ class RecordWebhooks:
                     now_ms,
                     target=target,
                     payload=payload,
-                    request=f"{change.id} {target}",
+                    request=f"{key} {target}",
                 )
                 for target in endpoint_ids
             ]

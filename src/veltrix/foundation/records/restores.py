@@ -14,10 +14,13 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.rules.restores import restore_code
+from veltrix.formats.encoding.id_ranges import IdRange, IdRanges
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.queries import Queries
 
 _LAST_RESTORE_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no organizer is named "*"
+_ID_RANGES_KEY: Final = ("*", "restore", "id_ranges")
 _STATEMENT: Final = "restore_statement"
 """The document kind that marks a bank statement as imported since the restore."""
 _ANNOUNCEMENT: Final = ("restore", "announced")
@@ -41,6 +44,10 @@ class Restore(msgspec.Struct, frozen=True):
     restored_ms: int
 
     @property
+    def code(self) -> str:
+        return restore_code(self.restored_ms)
+
+    @property
     def holds_until_ms(self) -> int:
         """The time until which seats stay reserved, so that lost bank transfers can be recorded again."""
         return self.restored_ms + limits.HOLD_AFTER_RESTORE_DAYS * limits.DAY_MS
@@ -51,6 +58,7 @@ class RestoreStore:
 
     def __init__(self, documents: Documents) -> None:
         self._documents = documents
+        self._id_ranges: IdRanges | None = None
 
     async def last(self) -> Restore | None:
         document = await self._documents.document(*_LAST_RESTORE_KEY)
@@ -58,10 +66,25 @@ class RestoreStore:
 
     async def save(self, restore: Restore) -> None:
         """Record a restore. Not safe for concurrent use; only `veltrix restore` calls it."""
-        content = msgspec.json.encode(restore)
-        stored = await self._documents.document(*_LAST_RESTORE_KEY)
+        await self._put(_LAST_RESTORE_KEY, restore, restore.restored_ms)
+
+    async def id_ranges(self) -> IdRanges:
+        """Return the ranges of ids. They are read once, because no service runs during a restore."""
+        if self._id_ranges is None:
+            document = await self._documents.document(*_ID_RANGES_KEY)
+            self._id_ranges = msgspec.json.decode(document.content, type=list[IdRange]) if document else []
+        return self._id_ranges
+
+    async def begin_id_range(self, last_seqs: list[int], now_ms: int) -> None:
+        ranges = [*await self.id_ranges(), IdRange(restore_code(now_ms), last_seqs)]
+        await self._put(_ID_RANGES_KEY, ranges, now_ms)
+        self._id_ranges = ranges
+
+    async def _put(self, key: tuple[str, str, str], value: object, now_ms: int) -> None:
+        content = msgspec.json.encode(value)
+        stored = await self._documents.document(*key)
         if stored is None:
-            await self._documents.add([Document(*_LAST_RESTORE_KEY, content, restore.restored_ms)])
+            await self._documents.add([Document(*key, content, now_ms)])
         else:
             await self._documents.change(replace(stored, content=content))
 

@@ -90,6 +90,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "openid_refused": 400,
     "openid_unknown": 403,
     "single_events_only": 403,
+    "access_suspended": 403,
     "form_expired": 403,
     "organizers_only": 403,
     "not_found": 404,

@@ -28,7 +28,6 @@ from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names, stored_n
 from veltrix.adapters.sqlite.vault import master_key_fingerprint
 from veltrix.app.data_directory import REPLICA, DataDirectory, Restoring
 from veltrix.ops.audit import Step
-from veltrix.ops.restoring.later_erasures import later_erasures
 from veltrix.ports.errors import Mismatch, Unavailable
 
 
@@ -54,9 +53,8 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
             bool(at) and datetime.fromisoformat(at).timestamp() * 1000 < _manifest(staging).at_ms
         )
         if is_point_in_time:
-            latest = (staging / LOG).rename(staging / "latest.db")
+            (staging / LOG).unlink()
             litestream = _download_earlier_log(replica, sessions, at, staging)
-            marker = replace(marker, erasures=later_erasures(staging / LOG, latest))
         _download_other_databases(litestream, staging, step)
         _refuse_damaged(data, staging)
         # The vault stores a value derived from the master key, by which a wrong key is detected.

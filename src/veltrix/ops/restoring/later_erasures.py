@@ -7,7 +7,6 @@ address. The address is found by comparing that hash with the addresses in the r
 from __future__ import annotations
 
 import sqlite3
-from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -58,10 +57,7 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
                 records |= _read_erasures(damaged_log, previous_id, first_id)
             previous_id = last_id
     except sqlite3.DatabaseError:
-        raise Mismatch(
-            "the replica's log is damaged, so later erasures cannot be repeated; choose another time, or "
-            "restore a backup"
-        ) from None
+        raise Mismatch("the later log is damaged, so its erasures cannot be read") from None
     return records
 
 
@@ -76,27 +72,34 @@ def _read_erasures(path: Path, after: int = -1, before: int = _MAX_ROW_ID) -> di
     return records
 
 
+class LaterErasures:
+    """Applies erasures again. Each event's addresses are read once."""
+
+    def __init__(self, session: RestoreSession) -> None:
+        from veltrix.services.registration.wiring.personal_data import (
+            erasure_operations,  # loads all features
+        )
+
+        self._session = session
+        self._operations = erasure_operations(session.foundation, session.features)
+        self._addresses: dict[str, set[str]] = {}
+
+    async def repeat(self, erasure: Envelope) -> None:
+        """Erase the person. The erasure enters the log even if its event was lost, for future restores."""
+        foundation, event_id = self._session.foundation, erasure.event
+        if event_id not in self._addresses and (view := await foundation.ports.queries.event(event_id)):
+            self._addresses[event_id] = {address async for address in _addresses(self._session, view.event)}
+        if addresses := self._addresses.get(event_id):
+            await self._operations.repeat(await foundation.event_cache.latest(event_id), erasure, addresses)
+        await foundation.submitter.gateway.append_and_wait(
+            erasure, partition_of(event_id), limits.WAIT_MAX_S, trace=""
+        )
+
+
 async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSession) -> None:
-    """Apply the erasures again.
-
-    Each erasure is appended to the log even if its event was lost, so that future restores also repeat it.
-    """
-    from veltrix.services.registration.wiring.personal_data import erasure_operations  # loads all features
-
-    foundation = session.foundation
-    by_event = defaultdict[str, list[Envelope]](list)
-    operations = erasure_operations(foundation, session.features)
-    for envelope in map(decode_command, records):
-        by_event[envelope.event].append(envelope)
-    for event_id, envelopes in by_event.items():
-        view = await foundation.ports.queries.event(event_id)
-        addresses = {address async for address in _addresses(session, view.event)} if view else set()
-        for envelope in envelopes:
-            if addresses:
-                await operations.repeat(await foundation.event_cache.latest(event_id), envelope, addresses)
-            await foundation.submitter.gateway.append_and_wait(
-                envelope, partition_of(event_id), limits.WAIT_MAX_S, trace=""
-            )
+    erasures = LaterErasures(session)
+    for record in records:
+        await erasures.repeat(decode_command(record))
 
 
 async def find_people_to_erase(erasures: Sequence[Envelope], session: RestoreSession) -> list[DataSubject]:

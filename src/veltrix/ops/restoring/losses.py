@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from veltrix.config import Config
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem
+from veltrix.ops.restoring.later_changes import ERASURES
 from veltrix.ops.restoring.repair import LostPeriod, RestoreReport
 from veltrix.ops.vault_recovery import audit_vault
 
@@ -42,8 +43,11 @@ async def unreadable_data(config: Config) -> list[OpenItem]:
     ]
 
 
-async def report_lost_period(report: RestoreReport, repeat: tuple[str, ...], session: RestoreSession) -> None:
-    """Add the period since the backup to `report`. `repeat` names the actions that organizers must redo."""
+async def report_lost_period(report: RestoreReport, session: RestoreSession) -> None:
+    """Add the period since the backup to `report`, with the actions that organizers must redo."""
+    returned = set(report.may_have_returned)
+    is_needed = {"erasures": ERASURES in returned, "revocations": bool(returned - {ERASURES})}
+    repeat = tuple(action for action in is_needed if is_needed[action])
     if restore := await session.foundation.stores.restores.last():
         since, until = format_timestamp(restore.backup_ms), format_timestamp(restore.restored_ms)
         report.lost_period = LostPeriod(since, until, repeat)

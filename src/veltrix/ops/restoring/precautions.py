@@ -39,6 +39,7 @@ from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.jobs.system_commands import named_command_id
 from veltrix.foundation.records.restores import Restore, RestoreStore
 from veltrix.foundation.records.store import Record
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores, printable
 from veltrix.ports.errors import Unavailable
@@ -61,6 +62,11 @@ _CONFIRM_REMEDY: Final = (
     "The organizer says under Needs you whether they were sent. Until then, no file has them."
 )
 """The console's task list is titled "Needs you". Unconfirmed refunds are left out of bank files."""
+_SUSPENDED: Final = "members, API keys, helpers' links and webhook endpoints are suspended"
+_SIGN_IN_REMEDY: Final = (
+    "Let an owner in with `veltrix member invite --organizer {organizer} --email ADDRESS`. The owner "
+    "confirms the others on After the restore in the console, and marks the restore as done."
+)
 _DECIDE_REMEDY: Final = "The organizer decides about each on Finances in the console."
 
 
@@ -87,6 +93,14 @@ async def take_precautions(foundation: Foundation, rules_version: int) -> None:
         await asyncio.gather(*(_mark_restored(foundation, view, restore) for view in views))
         for view in views:
             await _extend_holds(foundation, view.event, restore)
+
+
+async def begin_id_range(session: RestoreSession) -> None:
+    """Give the coming facts other ids than lost facts with the same numbers. Must precede any command."""
+    ports = session.foundation.ports
+    heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
+    last_seqs = [head.next_seq - 1 if head else 0 for head in heads]
+    await session.foundation.stores.restores.begin_id_range(last_seqs, ports.clock.now_ms())
 
 
 async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSession) -> None:
@@ -133,6 +147,16 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
                 message = f"{count} refund(s) by bank transfer may have been sent"
                 items.append(event_item("bank_refunds", event, message, _CONFIRM_REMEDY, registrations=count))
     return await _unmatched_transfer_items(stores, restore, events_by_organizer) + items
+
+
+async def suspended_access(stores: ReadOnlyStores) -> list[OpenItem]:
+    """List the organizers whose access is suspended, until they have marked the restore as done."""
+    suspensions, restores = Suspensions(stores.documents), RestoreStore(stores.documents)
+    return [
+        OpenItem("suspended_access", organizer, _SUSPENDED, _SIGN_IN_REMEDY.format(organizer=organizer))
+        for organizer in await suspensions.organizers()
+        if await restores.is_announced(organizer)
+    ]
 
 
 async def _order_ids(queries: Queries, registration_ids: set[str]) -> set[str]:

@@ -87,11 +87,22 @@ async def no_published_facts(partition: int, after_seq: int) -> dict[int, bytes]
 
 @dataclass(frozen=True, slots=True)
 class LostPeriod:
-    """The period whose changes a restored PostgreSQL may lack. `repeat` lists what organizers must redo."""
+    """The period whose changes the restored data may lack. `repeat` lists what organizers must redo."""
 
     since: str
     until: str
     repeat: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ListedChange:
+    """A change after the backup that the restore repeats, unless `skipped` gives a reason."""
+
+    organizer: str
+    text: str
+    at: str | None
+    by: str
+    skipped: str
 
 
 @dataclass(slots=True)
@@ -117,6 +128,12 @@ class RestoreReport:
     files: dict[str, str] = field(default_factory=dict)
     """The action taken for each replaced database file."""
     lost_period: LostPeriod | None = None
+    later_changes: list[ListedChange] = field(default_factory=list)
+    later_state_until: str | None = None
+    """The end of the later state in which these changes were found."""
+    may_have_returned: list[str] = field(default_factory=list)
+    """The kinds of later changes that could not be read."""
+    ended_sign_ins: int = 0
 
     @property
     def can_start(self) -> bool:

@@ -8,14 +8,14 @@ service can read the data.
 **The log was replaced:** the new log becomes the next generation. Its offsets continue above all earlier
 offsets, so that orders' arrival numbers stay ordered and unique.
 
-Either way, the steps of `steps.py` follow.
+Either way, the steps of `steps.py` and `later_changes.py` follow.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from functools import partial
 from typing import Final
 
@@ -26,7 +26,6 @@ from veltrix.adapters.master_key import create_master_key
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.adapters.sqlite import (
     DataDirectoryLock,
-    MembersFile,
     SqliteCoordinator,
     SqliteLedger,
     SqliteLog,
@@ -50,12 +49,14 @@ from veltrix.config.trial import is_trial
 from veltrix.domain.identifiers import generation_of
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.files import replace_files
+from veltrix.ops.restoring.later_changes import CONSENTS, ERASURES, AccessOptions, LaterChanges
 from veltrix.ops.restoring.later_erasures import erase_records, find_people_to_erase, repeat_later_erasures
+from veltrix.ops.restoring.later_state import LaterState, discard_later_state, opened_later_state
 from veltrix.ops.restoring.losses import report_lost_period, unreadable_data
 from veltrix.ops.restoring.orders import review_orders
 from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.payments import take_over_payments
-from veltrix.ops.restoring.precautions import extend_lost_period
+from veltrix.ops.restoring.precautions import begin_id_range, extend_lost_period
 from veltrix.ops.restoring.repair import (
     OpenSession,
     RestoreReport,
@@ -68,6 +69,7 @@ from veltrix.ops.restoring.repair import (
     run_steps,
 )
 from veltrix.ops.restoring.steps import STEPS, RestoreStep
+from veltrix.ops.stores import members
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ops.vault_recovery import replace_hash_keys
 from veltrix.ports.errors import Mismatch
@@ -76,6 +78,7 @@ from veltrix.ports.notification.notices import Notices
 from veltrix.services.processing.erasures import undecided_erasures
 
 CLIENT_NAME: Final = "veltrix-restore"
+_DEFAULT_ACCESS: Final = AccessOptions()
 
 
 @asynccontextmanager
@@ -182,13 +185,15 @@ async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) ->
     )
 
 
-async def restore(config: Config, progress: Step, *, pause_sales: bool = False) -> RestoreReport:
+async def restore(
+    config: Config, progress: Step, *, pause_sales: bool = False, access: AccessOptions = _DEFAULT_ACCESS
+) -> RestoreReport:
     """Decide missing commands, repeat erasures, and hold notices that may have been sent.
 
     Raises `Mismatch` with the remedy if the stores do not belong together. Can be run again.
     """
     if not config.clustered:
-        return await _restore_directory(config, progress, pause_sales)
+        return await _restore_directory(config, progress, pause_sales, access)
     async with opened_stores(config) as stores:
         backup_ms = await _log_time_ms(stores)
         erase_again = await _begin_erasures(config, stores, progress)
@@ -198,9 +203,8 @@ async def restore(config: Config, progress: Step, *, pause_sales: bool = False) 
                 *_steps(pause_sales),
                 erase_again,
                 partial(extend_lost_period, [backup_ms]),
-                partial(report_lost_period, report, ("revocations",)),
             ]
-            await _run_restore_steps(config, stores, report, progress, steps)
+            await _run_restore_steps(config, stores, report, progress, steps, access, has_all_facts=True)
         return report
 
 
@@ -230,9 +234,19 @@ async def _begin_erasures(config: Config, stores: Stores, progress: Step) -> Res
 
 
 async def _run_restore_steps(
-    config: Config, stores: Stores, report: RestoreReport, progress: Step, steps: Sequence[RestoreStep]
+    config: Config,
+    stores: Stores,
+    report: RestoreReport,
+    progress: Step,
+    steps: Sequence[RestoreStep],
+    access: AccessOptions,
+    *,
+    has_all_facts: bool = False,
 ) -> None:
-    """Report data that cannot be decrypted, then run the restore steps."""
+    """Report data that cannot be decrypted, then run the restore steps.
+
+    `has_all_facts` says that the log has survived, and with it the later erasures and consents.
+    """
     progress("Decrypting", 0, 1)
     report.open_items = await unreadable_data(config)
     if report.open_items and config.clustered:
@@ -240,12 +254,25 @@ async def _run_restore_steps(
     # A trial restore runs on an isolated copy, and must not contact payment providers.
     if is_trial(config):
         steps = [restore_step for restore_step in steps if restore_step is not take_over_payments]
-    await run_steps(
-        stores, _session_opener(config), report, progress, [*steps, partial(review_orders, stores, report)]
+    later_state = (
+        nullcontext(LaterState()) if config.clustered else opened_later_state(DataDirectory.of(config))
     )
+    async with members(config) as team, later_state as later:
+        changes = LaterChanges(team, later, access, report, (CONSENTS, ERASURES) if has_all_facts else ())
+        all_steps: list[RestoreStep] = [
+            changes.find,
+            *([] if has_all_facts else [begin_id_range]),
+            *steps,
+            changes.repeat,
+            partial(report_lost_period, report),
+            partial(review_orders, stores, report),
+        ]
+        await run_steps(stores, _session_opener(config), report, progress, all_steps)
 
 
-async def _restore_directory(config: Config, progress: Step, pause_sales: bool) -> RestoreReport:
+async def _restore_directory(
+    config: Config, progress: Step, pause_sales: bool, access: AccessOptions
+) -> RestoreReport:
     """Restore a single machine's data directory.
 
     Each database has a stamp, a counter and time that show whether it is older than the others. The stamps
@@ -256,9 +283,8 @@ async def _restore_directory(config: Config, progress: Step, pause_sales: bool) 
     outdated = {*file_actions, *outdated_databases(data.path)}
     async with opened_stores(config) as stores:
         await _require_matching_log(stores, with_generation_offsets(stores.log))
-        marker = data.restoring or Restoring()
-        marker = replace(marker, pause_sales=pause_sales or marker.pause_sales)
-        data.mark_restoring(marker)
+        marker = _remember_options(data, pause_sales, access)
+        access = AccessOptions(marker.skip_after_ms, marker.suspend_access, access.review)
         report = await repair(
             stores, progress, notices_outdated=bool(marker.backup) or "notices.db" in outdated
         )
@@ -277,24 +303,39 @@ async def _restore_directory(config: Config, progress: Step, pause_sales: bool) 
             partial(repeat_later_erasures, marker.erasures),
             partial(extend_lost_period, [stamp_of(data.path / name).at_ms for name in outdated]),
         ]
-        await _run_restore_steps(config, stores, report, progress, steps)
+        await _run_restore_steps(config, stores, report, progress, steps, access)
         report.erasures += len(marker.erasures)
-        await _mark_complete(data)
+        _mark_complete(data)
         return report
+
+
+def _remember_options(data: DataDirectory, pause_sales: bool, access: AccessOptions) -> Restoring:
+    """Add the options to the marker, so that they also apply when an interrupted restore is completed."""
+    marker = data.restoring or Restoring()
+    marker = replace(
+        marker,
+        pause_sales=pause_sales or marker.pause_sales,
+        skip_after_ms=access.skip_after_ms or marker.skip_after_ms,
+        suspend_access=access.suspend or marker.suspend_access,
+    )
+    data.mark_restoring(marker)
+    return marker
 
 
 def _steps(pause_sales: bool) -> list[RestoreStep]:
     return [*STEPS, partial(pause_events, all_sales=pause_sales)]
 
 
-async def _mark_complete(data: DataDirectory) -> None:
-    await (await MembersFile.open(data.path / "members.db")).close()  # creates the file if it was lost
+def _mark_complete(data: DataDirectory) -> None:
     stamp_all(data.path)
     data.note_version()
     data.marker.unlink(missing_ok=True)
+    discard_later_state(data)
 
 
-async def adopt_log(config: Config, progress: Step, *, pause_sales: bool = False) -> RestoreReport:
+async def adopt_log(
+    config: Config, progress: Step, *, pause_sales: bool = False, access: AccessOptions = _DEFAULT_ACCESS
+) -> RestoreReport:
     """Bind the ledger to a new log that replaces a lost one.
 
     Raises `Mismatch` if the log is the ledger's own. Can be run again.
@@ -331,10 +372,9 @@ async def adopt_log(config: Config, progress: Step, *, pause_sales: bool = False
     if not is_restore_unfinished(config):  # otherwise `restore` follows
         async with opened_stores(config) as stores:
             await audit_stores(stores, report, progress)
-            lost_period = partial(report_lost_period, report, ("erasures", "revocations"))
-            await _run_restore_steps(config, stores, report, progress, [*_steps(pause_sales), lost_period])
+            await _run_restore_steps(config, stores, report, progress, _steps(pause_sales), access)
             if not config.clustered:
-                await _mark_complete(DataDirectory.of(config))
+                _mark_complete(DataDirectory.of(config))
     return report
 
 

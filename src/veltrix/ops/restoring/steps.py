@@ -33,6 +33,7 @@ must exist before their payments are recovered.
 """
 OPEN_ITEM_SOURCES: Final[Sequence[Callable[[ReadOnlyStores], Awaitable[list[OpenItem]]]]] = (
     precautions.open_items,
+    precautions.suspended_access,
     unaccounted_payments,
     paused_events,
 )

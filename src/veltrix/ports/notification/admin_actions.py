@@ -24,9 +24,9 @@ DIRECT_RECIPIENT: Final = "test"
 """The stored recipient of the notices of all direct mails."""
 
 
-def ping_id(seq: int, endpoint: str) -> str:
-    """Return the id of the notice that the ping or webhook action `seq` sends to an endpoint."""
-    return notice_id(ACTION_PARTITION, seq, endpoint, WEBHOOK)
+def ping_id(action: AdminAction) -> str:
+    """Return the id of the notice that a stored ping or webhook action sends to its endpoint."""
+    return notice_id(ACTION_PARTITION, action.seq, action.target, WEBHOOK, action.created_ms)
 
 
 def direct_mail_id(seq: int, channel: str) -> str:

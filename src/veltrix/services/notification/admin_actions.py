@@ -6,6 +6,7 @@ it. Each action runs once, in the order of its number, `seq`.
 
 A notice's id derives from its recipient and its cause, a (partition, seq) pair, so repeating a step creates
 no duplicate. Here the partition is a constant for the type of cause, and seq comes from an action's number.
+The id also has the action's time, because a restore reuses numbers, and receivers skip ids that they know.
 
 Log keys and stored counts call an action an "order".
 """
@@ -13,7 +14,7 @@ Log keys and stored counts call an action an "order".
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -120,6 +121,8 @@ class AdminActionRunner:
         notices = self._build_notices(action)
         if action.kind is AdminActionKind.TICKETS:
             notices = await self._ticket_notices(action)
+        elif action.kind is AdminActionKind.MESSAGE:
+            notices = [notice async for notice in self._message_notices(action)]
         # A DROP or REPLAY with a `target` reports bounced mails: `wanted.ids` are their notices, and `target`
         # describes the bounce. DROP gives up on the mails, and REPLAY retries them later.
         if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
@@ -181,7 +184,9 @@ class AdminActionRunner:
         # Each action owns a block of `limit` sequence numbers, so that every registration gets its own.
         return [
             Notice(
-                id=notice_id(TICKETS_PARTITION, action.seq * limit + index, registration, channel),
+                id=notice_id(
+                    TICKETS_PARTITION, action.seq * limit + index, registration, channel, action.created_ms
+                ),
                 organizer=action.organizer,
                 event=event,
                 partition=TICKETS_PARTITION,
@@ -197,7 +202,7 @@ class AdminActionRunner:
             for channel in self.mail_channels
         ]
 
-    def _message_notices(self, action: AdminAction) -> Iterator[Notice]:
+    async def _message_notices(self, action: AdminAction) -> AsyncIterator[Notice]:
         """Yield the notices for one batch of recipients of an organizer's message to attendees.
 
         An earlier action stores the text, and `target` is that action's number. `wanted.ids` and `addresses`
@@ -206,10 +211,13 @@ class AdminActionRunner:
         if action.wanted is None or not action.target.isdecimal():
             return  # this action only stores the message's text
         text_action_seq = int(action.target)
+        (text_action,) = await self.notification_settings.actions(text_action_seq - 1, limit=1)
         for registration_id, recipient in zip(action.wanted.ids, action.addresses, strict=True):
             for channel in self.mail_channels:
                 yield Notice(
-                    id=notice_id(MESSAGE_PARTITION, text_action_seq, recipient, channel),
+                    id=notice_id(
+                        MESSAGE_PARTITION, text_action_seq, recipient, channel, text_action.created_ms
+                    ),
                     organizer=action.organizer,
                     event=action.wanted.event or "",
                     partition=MESSAGE_PARTITION,
@@ -223,9 +231,7 @@ class AdminActionRunner:
                 )
 
     def _build_notices(self, action: AdminAction) -> Sequence[Notice]:
-        """Return the notices for a message, direct mail, webhook or ping; other actions yield none."""
-        if action.kind is AdminActionKind.MESSAGE:
-            return list(self._message_notices(action))
+        """Return the notices for a direct mail, webhook or ping; other actions yield none."""
         if action.kind is AdminActionKind.DIRECT_MAIL:
             # The mail is due at its creation time, which may come from a clock that is ahead.
             action = replace(action, created_ms=min(action.created_ms, self.clock.now_ms()))
@@ -242,7 +248,7 @@ class AdminActionRunner:
         # For both webhooks and pings, `target` is the endpoint's id.
         return [
             Notice(
-                id=ping_id(action.seq, action.target),
+                id=ping_id(action),
                 organizer=action.organizer,
                 event=event,
                 partition=ACTION_PARTITION,

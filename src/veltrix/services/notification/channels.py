@@ -71,5 +71,7 @@ def all_channels(
             data_loader, renderer, transport, settings.hold_unknown, stores, attachments=attachments
         )
     base_url = settings.base_url.rstrip("/")
-    webhooks = WebhookSender(endpoints, data_loader, stores.webhook_transport, clock, base_url)
+    webhooks = WebhookSender(
+        endpoints, data_loader, stores.webhook_transport, clock, base_url, stores.id_ranges
+    )
     return Channels(to_people, {WEBHOOK: webhooks}, stores.router)

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
+from veltrix.formats.encoding.id_ranges import IdRanges
 from veltrix.ports.notification.admin_actions import ActionExecutor
 from veltrix.ports.notification.channel import WebhookTransport
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.services.notification.mail_routing import MailRouter
+
+
+async def _never_restored() -> IdRanges:
+    return ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,3 +31,5 @@ class NotificationStores:
     """The 32-byte key that decrypts the secrets stored by the registration service."""
     router: MailRouter | None = None
     """Routes mails through organizers' own mail accounts; None disables such accounts."""
+    id_ranges: Callable[[], Awaitable[IdRanges]] = _never_restored
+    """Reads the ranges of ids that restores have begun."""

@@ -11,7 +11,7 @@ A notice stores no body, only a `partition` and a number `seq` that say where to
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
@@ -27,6 +27,7 @@ from veltrix.formats.encoding.change_webhooks import (
     encode_record_change,
 )
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret
+from veltrix.formats.encoding.id_ranges import IdRanges
 from veltrix.formats.encoding.public_facts import encode_ping, encode_public_fact, is_public
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost, WebhookTransport
@@ -135,6 +136,7 @@ class WebhookSender:
     transport: WebhookTransport
     clock: Clock
     base_url: str
+    id_ranges: Callable[[], Awaitable[IdRanges]]
     schedule: Schedule = WEBHOOK_SCHEDULE
 
     async def prepare(
@@ -146,8 +148,9 @@ class WebhookSender:
             [claim.notice for claim in claimed if claim.notice.partition != ACTION_PARTITION]
         )
         notices = [claim.notice for claim in claimed]
+        build = partial(self._build_message, await self.id_ranges())
         return [
-            partial(self._build_message, notice, facts.get(notice.id), await self._load_record_change(notice))
+            partial(build, notice, facts.get(notice.id), await self._load_record_change(notice))
             for notice in notices
         ]
 
@@ -174,7 +177,7 @@ class WebhookSender:
         """Do nothing: no copies of webhooks are stored."""
 
     def _build_message(
-        self, notice: Notice, numbered: NumberedFact | None, change: RecordChange | None
+        self, id_ranges: IdRanges, notice: Notice, numbered: NumberedFact | None, change: RecordChange | None
     ) -> PreparedMessage | NoMessage:
         endpoint = self.endpoints.by_id.get(notice.recipient)
         if endpoint is None:
@@ -197,9 +200,9 @@ class WebhookSender:
         elif numbered is None:
             return NoMessage(NoticeStatus.PENDING, f"fact {notice.partition}/{notice.seq} cannot be read")
         elif position := change_position(notice.partition):
-            body = encode_fact_change(numbered, position, self.base_url)
+            body = encode_fact_change(numbered, position, self.base_url, id_ranges)
         else:
-            body = encode_public_fact(numbered, self.base_url)
+            body = encode_public_fact(numbered, self.base_url, id_ranges)
         return PreparedMessage(partial(self._post, notice, endpoint, body))
 
     async def _post(

@@ -13,6 +13,7 @@ from starlette.types import Scope
 
 from veltrix.foundation.commands.service_state import ServiceState
 from veltrix.foundation.commands.settings import LiveSettings
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.web.authentication import Authenticator, require_access
 from veltrix.foundation.web.event_streams import (
     EventStreamResponse,
@@ -27,9 +28,8 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.rate_limits import RateLimiter
 from veltrix.foundation.web.requests import AccessCheck, HttpRequest, Sendable, StreamingResponse
 from veltrix.observability.logging import get_logger
-from veltrix.ports.access import Access
 from veltrix.ports.errors import PortError
-from veltrix.ports.system import Clock
+from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
@@ -41,14 +41,20 @@ class Middleware:
     """Counts and authenticates requests, limits their rate, and refuses them while the process stops."""
 
     def __init__(
-        self, access: Access, clock: Clock, settings: LiveSettings, state: ServiceState, meters: Meters
+        self,
+        ports: Ports,
+        suspensions: Suspensions,
+        settings: LiveSettings,
+        state: ServiceState,
+        meters: Meters,
     ) -> None:
+        self._suspensions = suspensions
         self._state = state
         self._meters = meters
-        self.authenticator = Authenticator(access, clock)
+        self.authenticator = Authenticator(ports.access, ports.clock)
         current = settings.current
         self.rates = RateLimiter(
-            clock,
+            ports.clock,
             current.rate_per_address_per_s,
             current.rate_burst_per_address,
             current.trusted_proxies,
@@ -98,8 +104,10 @@ class Middleware:
             raise Problem("too_many_requests").retry_after(wait_s)
 
     async def identify(self, request: HttpRequest, operation: Operation) -> None:
-        """Check the call's API key. Raises `Problem` unauthorized or forbidden."""
+        """Check the call's API key. Raises `Problem` unauthorized, access_suspended or forbidden."""
         request.key = await self.authenticator.identify(request)
+        if request.key is not None:
+            await self._suspensions.refuse(request.key.organizer, request.key.id)
         require_access(request.key, operation, request.params)
 
     def end_on_revocation(self, response: Sendable, request: HttpRequest, operation: Operation) -> None:

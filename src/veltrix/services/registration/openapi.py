@@ -478,9 +478,9 @@ def problem_codes(operation: Operation) -> list[str]:
     if operation.if_match:
         codes += ["precondition_failed", Refusal.VERSION_CONFLICT.value]
     if operation.needs_key:
-        codes += ["unauthorized", "forbidden"]
+        codes += ["unauthorized", "forbidden", "access_suspended"]
     elif operation.scope is not None:
-        codes.append("unauthorized")
+        codes += ["unauthorized", "access_suspended"]
     if operation.open_to is Audience.CONTACT:
         codes.append(Refusal.ORGANIZER_MUST_CHANGE)
     if operation.method in ("POST", "PATCH", "PUT"):

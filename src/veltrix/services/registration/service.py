@@ -55,7 +55,7 @@ class RegistrationService:
         self.jobs.register(*features.job_kinds())
         self._probes = ProbeOperations(base.settings, base.submitter, base.state)
         self._middleware = Middleware(
-            base.ports.access, base.ports.clock, base.settings, base.state, base.meters
+            base.ports, base.stores.suspensions, base.settings, base.state, base.meters
         )
 
         self.pages = pages = page_renderer(base, features)

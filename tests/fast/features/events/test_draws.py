@@ -59,7 +59,7 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
         last_result = (await platform.ledger.facts(partition=0, after_seq=0, limit=100))[-2]
         assert (
             f'"entry":{{"id":"{ids[-1]}","listed":true,"place":8}}'
-            in encode_public_fact(last_result, "").decode()
+            in encode_public_fact(last_result, "", ()).decode()
         )
         draws = DrawAudit(lambda _, signature: signature == progress.signature)
         report = await audit(platform.log, platform.ledger, lambda *_: None, draws.read)

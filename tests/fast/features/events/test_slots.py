@@ -95,7 +95,7 @@ async def test_only_offered_slots_without_overlaps_are_booked():
         assert [slot["free"] for slot in slots] == [2, 3, 3, 0, 0, 1, 1, 1, 1]  # entry, tour and roof 1 to 3
         assert len((await platform.public.get(f"/v1/events/{event}/seats")).json()["pools"]) == 1
         assert b'"slot":"tour/2"' in encode_public_fact(
-            (await platform.ledger.facts(partition=0, after_seq=0, limit=99))[-1], ""
+            (await platform.ledger.facts(partition=0, after_seq=0, limit=99))[-1], "", ()
         )
         export = await platform.organizer.get(f"/v1/events/{event}/export?format=csv&by=seat")
         assert "tour/2,2031-10-04T17:30" in export.text

@@ -107,12 +107,12 @@ async def test_facts_contain_no_personal_data():
 
 @pytest.mark.parametrize("kind", sorted(PUBLIC_KINDS))
 def test_every_public_fact_is_a_valid_cloud_event_without_private_fields(kind):
-    raw = encode_public_fact(FACTS[kind], "https://tickets.example")
+    raw = encode_public_fact(FACTS[kind], "https://tickets.example", ())
     fact = msgspec.json.decode(raw, type=CloudEvent)
     assert fact.specversion == "1.0"
     assert fact.type == f"veltrix.{kind}.v1"
     assert fact.source == "https://tickets.example"
-    assert raw == encode_public_fact(FACTS[kind], "https://tickets.example")
+    assert raw == encode_public_fact(FACTS[kind], "https://tickets.example", ())
     internal = encode_fact(FACTS[kind]).decode()
     assert any(name in internal for name in PRIVATE_FIELDS) or kind == "person.erased"
     for name in PRIVATE_FIELDS:
@@ -123,7 +123,7 @@ def test_sequences_sort_as_strings():
     """The CloudEvents sequence extension requires lexicographic order."""
     numbers = [1, 9, 10, 99, 100, 2**63 - 1]
     numbered = [replace(FACTS["event.opened"], seq=number) for number in numbers]
-    sequences = [public_fact(fact, "https://tickets.example").sequence for fact in numbered]
+    sequences = [public_fact(fact, "https://tickets.example", ()).sequence for fact in numbered]
     assert sequences == sorted(sequences)
     assert [int(sequence) for sequence in sequences] == numbers
     assert len({len(sequence) for sequence in sequences}) == 1

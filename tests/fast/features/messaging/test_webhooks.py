@@ -290,7 +290,9 @@ async def test_retried_ping_queues_one_action_and_returns_its_notice_id(platform
     (action,) = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert (action.kind, action.target, action.organizer) == (AdminActionKind.PING, endpoint, "acme")
     assert responses[0].json() == responses[1].json()
-    assert responses[0].json()["notice"] == notice_id(ACTION_PARTITION, action.seq, endpoint, WEBHOOK)
+    assert responses[0].json()["notice"] == notice_id(
+        ACTION_PARTITION, action.seq, endpoint, WEBHOOK, action.created_ms
+    )
 
 
 async def test_enable_sets_the_flag_and_queues_an_admin_action(platform):

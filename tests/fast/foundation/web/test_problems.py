@@ -501,6 +501,13 @@ async def forbidden(platform):
     return await client.get("/v1/events")
 
 
+async def access_suspended(platform):
+    client = platform.client(await platform.new_key("read"), **platform.public.headers)
+    for key in await platform.access.keys():
+        await platform.service.foundation.stores.suspensions.add(key.organizer, key.id, now_ms=1)
+    return await client.get("/v1/events")
+
+
 async def organizers_only(platform):
     link = await register_for_link(platform, await platform.open_event(**HELD_UNTIL_ORGANIZER_CONFIRMS))
     return await post(platform.public, f"/v1/registrations/{link}/extend", ttl_s=900)

@@ -36,7 +36,7 @@ def damage_page_with(path, value):
     path.write_bytes(content)
 
 
-async def test_only_damage_among_the_later_records_stops_the_restore(tmp_path):
+async def test_only_damage_among_the_later_records_is_an_error(tmp_path):
     """An erasure is never skipped silently.
 
     The 99 filler records put the old record and the erasure on different pages.
@@ -50,5 +50,5 @@ async def test_only_damage_among_the_later_records_stops_the_restore(tmp_path):
     damage_page_with(latest, b"old record")
     assert later_erasures(restored, latest) == (ERASURE,)
     damage_page_with(latest, ERASURE)
-    with pytest.raises(Mismatch, match="restore a backup"):
+    with pytest.raises(Mismatch, match="erasures cannot be read"):
         later_erasures(restored, latest)

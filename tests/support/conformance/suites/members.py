@@ -29,6 +29,16 @@ async def test_saved_members_are_found_by_id_organizer_and_address(members):
     assert await store.by_address(address="") == [], "an empty address must match no member"
 
 
+async def test_organizers_and_tokens_are_listed_for_a_restore(members):
+    store = members.adapter
+    for member in (ADA, BO, ADA_ELSEWHERE):
+        await store.save(member)
+    await store.add_sign_in(SignIn("link", ADA.id, expires_ms=99))
+    await store.add_session(Session("session", BO.id, created_ms=1, seen_ms=1))
+    assert await store.organizers() == {"acme", "other"}
+    assert await store.tokens() == {"link", "session"}
+
+
 async def test_a_sign_in_link_works_once(members):
     link = SignIn("hash", ADA.id, expires_ms=99)
     await members.adapter.add_sign_in(link)

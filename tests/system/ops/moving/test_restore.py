@@ -22,6 +22,7 @@ import httpx
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from tests.support.access_kinds import Site, session
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import open_event, register
 from tests.support.domain.partition import ORGANIZER, event_spec
@@ -460,6 +461,34 @@ async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster
     assert (await cluster.veltrix("restore"))[0] == 0
     async with _serving(cluster, key) as (_, organizer):
         assert "greta@" not in (await organizer.get(f"{event_path}/invitations")).raise_for_status().text
+
+
+async def _admin_key(cluster: Cluster) -> str:
+    scopes = "--scope", "admin", "--scope", "write"
+    _, out, _ = await cluster.veltrix("key", "create", "--organizer", "acme", *scopes, "--json")
+    return str(json.loads(out)["key"])
+
+
+async def test_a_restore_ends_sign_ins_and_suspends_access_until_it_is_confirmed(cluster: Cluster) -> None:
+    key = await _admin_key(cluster)
+    async with _serving(cluster, key) as (url, _):
+        site = Site(lambda: httpx.AsyncClient(base_url=url, trust_env=False, timeout=HANG_TIMEOUT_S), key)
+        signed_in = await session(site)
+        assert await signed_in.works()
+    code, out, err = await cluster.veltrix("restore", "--suspend-access", "--json")
+    assert code == 0, out + err
+    report = json.loads(out)
+    assert {"revoked API keys", "erased people"}.intersection(report["may_have_returned"]) == {
+        "revoked API keys"
+    }
+    assert [item["kind"] for item in report["open_items"]] == ["suspended_access"]
+    async with _serving(cluster, key) as (url, _):
+        assert not await site.answers("/v1/events", key)
+        site.key = await _admin_key(cluster)
+        await site.api(
+            "POST", "/restore/resolve", {"confirm": (await site.api("GET", "/restore"))["suspended"]}
+        )
+        assert (await site.answers("/v1/events", key), await signed_in.works()) == (True, False)
 
 
 async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broker: str) -> None:

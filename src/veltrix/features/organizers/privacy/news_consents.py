@@ -16,11 +16,12 @@ from veltrix.domain import limits
 from veltrix.domain.commands import RemoveAttendee
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import MESSAGES
+from veltrix.domain.orders.payloads import payload_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.messaging.past_attendees import NEWS_QUESTION, asks_for_news
 from veltrix.features.messaging.suppressions import email_hashes, suppressions_of
 from veltrix.features.organizers.privacy.replacement_payloads import encrypt_replacement
-from veltrix.features.registrations.consents import record_permissions
+from veltrix.features.registrations.consents import withdraw_consent
 from veltrix.formats.encoding.encryption import Person
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.submitter import CommandSubmitter
@@ -126,16 +127,17 @@ class NewsConsents:
             for suppression in await suppressions_of(self._notification, organizer, listed):
                 is_withdrawal = (suppression.category, suppression.reason) == (MESSAGES, Reason.UNSUBSCRIBE)
                 if is_withdrawal and suppression.created_ms >= _consented_ms(order, contact):
-                    await self._withdraw(order, contact, suppression.created_ms)
+                    withdraw_consent(contact, NEWS_QUESTION, format_timestamp(suppression.created_ms))
+                    await self.save_withdrawal(order, contact)
 
-    async def _withdraw(self, order: Registration, contact: Person, at_ms: int) -> None:
+    async def save_withdrawal(self, order: Registration, person: Person, ticket: int | None = None) -> None:
+        """Store the data of the contact, or of a ticket's own holder, after a consent was withdrawn."""
         cached_event = await self._event_cache.latest(order.event)
-        contact.answers[NEWS_QUESTION] = False
-        record_permissions(
-            contact, cached_event.event.spec.form, order.box.form_version, format_timestamp(at_ms)
+        replaced, owner = payload_of(order, ticket)
+        payload = await encrypt_replacement(self._submitter, cached_event, order.id, person, replaced)
+        command = RemoveAttendee(
+            order.id, owner or "", payload, ticket or msgspec.UNSET, withdraws_consent=True
         )
-        payload = await encrypt_replacement(self._submitter, cached_event, order.id, contact, order.box)
-        command = RemoveAttendee(order.id, order.person, payload, withdraws_consent=True)
         if not await self._commands.can_decide(cached_event, command):
             command = replace(command, withdraws_consent=msgspec.UNSET)  # only the fact's reason differs
         if not await self._commands.submit_one(cached_event, command, order.version):

@@ -25,9 +25,11 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.live.fact_position import RecentFactsCache
+from veltrix.formats.encoding.id_ranges import IdRanges
 from veltrix.formats.encoding.public_facts import SEQUENCE_DIGITS, CloudEvent, is_public, public_fact
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.settings import LiveSettings
+from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.schemas.registration_responses import RegistrationView, format_timestamp
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.event_streams import (
@@ -98,9 +100,10 @@ class EventFactCache(RecentFactsCache):
     """The latest public facts of one event, encoded once for all clients. Facts up to `floor` are read from
     the ledger instead."""
 
-    def __init__(self, queries: Queries, settings: LiveSettings, event: str) -> None:
+    def __init__(self, queries: Queries, settings: LiveSettings, event: str, id_ranges: IdRanges) -> None:
         super().__init__(queries, event)
         self._settings = settings
+        self._id_ranges = id_ranges
         self.clients: dict[StreamClient, None] = {}
         self._partition_last_seq = 0
         self._facts: deque[tuple[int, bytes]] = deque()
@@ -111,10 +114,15 @@ class EventFactCache(RecentFactsCache):
         while self._facts and self._facts[0][0] <= self.floor:
             self._facts.popleft()
 
+    def encode(self, numbered: NumberedFact) -> bytes:
+        """Return a fact as a server-sent event: the same CloudEvent as in webhooks."""
+        body = _encoder.encode(public_fact(numbered, self._settings.current.base_url, self._id_ranges))
+        return encode_sse_event("fact", body, f"{numbered.partition}-{numbered.seq}")
+
     def publish(self, numbered: NumberedFact) -> None:
         if not is_public(numbered.fact) or (self._facts and numbered.seq <= self._facts[-1][0]):
             return
-        self._facts.append((numbered.seq, encode_fact_event(numbered, self._settings)))
+        self._facts.append((numbered.seq, self.encode(numbered)))
         self.last = max(self.last, numbered.seq)
         if len(self._facts) > limits.STREAM_FACTS_KEPT:
             self.floor = self._facts.popleft()[0]
@@ -145,11 +153,10 @@ class EventFactCache(RecentFactsCache):
 class EventFactSource:
     """Sends an event's facts to one client."""
 
-    __slots__ = ("_cache", "_client", "_queries", "_settings")
+    __slots__ = ("_cache", "_client", "_queries")
 
-    def __init__(self, queries: Queries, settings: LiveSettings, cache: EventFactCache) -> None:
+    def __init__(self, queries: Queries, cache: EventFactCache) -> None:
         self._queries = queries
-        self._settings = settings
         self._cache = cache
         self._client: StreamClient | None = None
 
@@ -206,7 +213,7 @@ class EventFactSource:
                 break
             seq = page[-1].seq
             messages += [
-                encode_fact_event(numbered, self._settings)
+                cache.encode(numbered)
                 for numbered in page
                 if numbered.fact.event == cache.event and is_public(numbered.fact)
             ]
@@ -363,8 +370,10 @@ class ChangeStreams:
         hub: StreamHub,
         registration_operations: RegistrationOperations,
         deliveries: Deliveries,
+        restores: RestoreStore,
     ) -> None:
         self._queries = queries
+        self._restores = restores
         self._settings = settings
         self._event_cache = event_cache
         self.clock = clock
@@ -397,17 +406,16 @@ class ChangeStreams:
         event = (await self._event_cache.find(request.params["event"])).event
         if event.organizer != request.organizer_key.organizer:
             raise Problem("unknown_event")
+        id_ranges = await self._restores.id_ranges()
         for idle_event in [
             idle_event for idle_event, cache in self._caches_by_event.items() if not cache.clients
         ]:
             del self._caches_by_event[idle_event]
         cache = self._caches_by_event.setdefault(
-            event.id, EventFactCache(self._queries, self._settings, event.id)
+            event.id, EventFactCache(self._queries, self._settings, event.id, id_ranges)
         )
         # Open the stream, resuming from the client's `Last-Event-ID`.
-        return self.hub.admit(
-            EventFactSource(self._queries, self._settings, cache), last_event_id_header(request)
-        )
+        return self.hub.admit(EventFactSource(self._queries, cache), last_event_id_header(request))
 
     @Operation(
         "GET",
@@ -483,9 +491,3 @@ class ChangeStreams:
         task = asyncio.create_task(wake_all(list(clients)), name="changes")
         self._wake_tasks.add(task)
         task.add_done_callback(self._wake_tasks.discard)
-
-
-def encode_fact_event(numbered: NumberedFact, settings: LiveSettings) -> bytes:
-    """Return a fact as a server-sent event: the same CloudEvent as in webhooks."""
-    body = _encoder.encode(public_fact(numbered, settings.current.base_url))
-    return encode_sse_event("fact", body, f"{numbered.partition}-{numbered.seq}")

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.tasks.announcer import Subscriber
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.access.sign_in_mails import SignInMails
 from veltrix.pages.console.common.api import key_of
@@ -27,10 +28,13 @@ class Subscribers:
 
     sign_ins: SignIns
     mails: SignInMails
+    suspensions: Suspensions
 
     async def subscribers(self, organizer: str) -> list[Subscriber]:
         subscribers = []
         for member in await self.sign_ins.members.members(organizer):
+            if await self.suspensions.has(organizer, member.id):
+                continue
             preferences = self.sign_ins.notifications(member)
             if member.address and member.role is not Role.DOOR and (preferences.tasks or preferences.summary):
                 # The member's permissions as an API key, including the occurrences of their series.

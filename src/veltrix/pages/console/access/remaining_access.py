@@ -44,6 +44,10 @@ class RemainingAccess(NamedTuple):
     """Whether an account has no session, passkey or linked account, like an unaccepted invitation."""
 
     @property
+    def id(self) -> str:
+        return self.path.rpartition("/")[2]
+
+    @property
     def fingerprint(self) -> str:
         """A short name, with which the review's form remembers what it listed."""
         return hashlib.blake2b(self.path.encode(), digest_size=6).hexdigest()
@@ -104,6 +108,12 @@ async def remaining_access(
         *(access for access in credentials if creators.intersection(access.sponsors)),
         *(_account(invitee, credentials) for invitee in invitees),
     ]
+
+
+async def all_access(api: MemberApi) -> list[RemainingAccess]:
+    """Return the members, API keys, helpers' links and webhook endpoints, including disabled ones."""
+    team = [_account(member, []) for member in (await api.read(MemberPage, "/v1/members")).items]
+    return team + await _keys(api) + await _links(api) + await _webhooks(api, with_disabled=True)
 
 
 async def untraced_sessions(
@@ -204,9 +214,9 @@ async def _previews(api: MemberApi) -> list[RemainingAccess]:
     return previews
 
 
-async def _webhooks(api: MemberApi) -> list[RemainingAccess]:
+async def _webhooks(api: MemberApi, *, with_disabled: bool = False) -> list[RemainingAccess]:
     return [
         RemainingAccess("webhook", f"/v1/endpoints/{endpoint.id}", endpoint.url, endpoint.created_by)
         for endpoint in (await api.read(EndpointPage, "/v1/endpoints")).items
-        if endpoint.enabled
+        if endpoint.enabled or with_disabled
     ]

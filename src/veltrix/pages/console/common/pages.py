@@ -39,6 +39,7 @@ from veltrix.foundation.commands.submitter import RandomBytes
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.records.store import RecordStore
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.form_errors import form_error
@@ -125,6 +126,8 @@ class Visitor:
         return self.console.saves_mails(self.request)
 
     def _standing_notice(self) -> Notice | None:
+        if not self.console.can_save():
+            return Notice(self.text["read_only"]["title"], self.text["read_only"]["text"], "bad")
         if self.has_saved_mails:
             return self.navigation.saved_mails_notice()
         return self.navigation.standing_notice(self.request.mail_state)
@@ -209,6 +212,7 @@ class Visitor:
             whole_series=isinstance(self.api, SeriesAsEventApi),
             series_updating=self._is_series_updating,
             standing_notice=None if problem else self._standing_notice(),
+            can_save=self.console.can_save(),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
             problem=problem,
@@ -440,12 +444,17 @@ class ConsolePages:
         has_rules: Callable[[str, int], Awaitable[bool]],
         outdated_translations: RecordStore[str],
         provider_traits: Mapping[str, ProviderTraits],
+        can_save: Callable[[], bool],
+        suspensions: Suspensions,
     ) -> None:
         """Create the renderer.
 
         `has_rules(event_id, version)` tells whether the event's commands are decided under at least that
-        version of the business rules, which may not yet be so during an upgrade.
+        version of the business rules, which may not yet be so during an upgrade. `can_save()` is false
+        during an outage of writing, such as a full disk.
         """
+        self.can_save = can_save
+        self._suspensions = suspensions
         self.has_rules = has_rules
         self.outdated_translations = outdated_translations
         self.provider_traits = provider_traits
@@ -489,6 +498,7 @@ class ConsolePages:
         self, request: HttpRequest, member: Member, sponsors: tuple[str, ...]
     ) -> HttpResponse:
         """Sign a member in, and redirect to the page they requested or to the event list."""
+        await self._suspensions.refuse(member.organizer, member.id)
         secret = await self.sign_ins.start_session(
             member, request.headers.get(b"user-agent", b"").decode("latin-1"), sponsors
         )

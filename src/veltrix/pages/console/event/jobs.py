@@ -34,6 +34,7 @@ from veltrix.pages.console.common.pages import (
 from veltrix.pages.console.event.import_export import files_page
 from veltrix.pages.console.event.job_view import job_view, kind_of
 from veltrix.pages.console.people.answers_view import amount_paid_elsewhere
+from veltrix.pages.console.people.export import export_people
 from veltrix.pages.console.people.selection import describe_selection, search_orders, selection_of
 from veltrix.ports.access import Scope
 
@@ -118,21 +119,12 @@ class JobPages(PageGroup):
         )
 
     @console_form("/events/{event}/exports", "startExport", Scope.READ)
-    async def export(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Export the people selected by the query string. A small file is downloaded immediately."""
-        event_id = visitor.event_id
+    async def export(self, visitor: Visitor, fields: Fields) -> Sendable:
+        """Export the people selected by the query string."""
         status = {"status": fields["status"]} if fields.get("status") else {}
-        body = {
-            "people": status | selection_of(visitor),
-            "by": fields.get("by") or "registration",
-            "format": fields.get("format") or "readable",
-        }
-        # Do not send the form's Idempotency-Key: the page stays open after a download, and submitting it
-        # again must create a new file.
+        by, file_format = fields.get("by") or "registration", fields.get("format") or "readable"
         with on_problem(files_page, visitor):
-            job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/exports", body)
-        path = f"/console/events/{event_id}/jobs/{job.id}"
-        return visitor.redirect(f"{path}/file" if job.file else path)
+            return await export_people(visitor, status | selection_of(visitor), by, file_format)
 
     @console_page("GET", "/events/{event}/jobs/{job}", "job", Scope.READ)
     async def job(self, visitor: Visitor) -> HttpResponse:

@@ -1,7 +1,8 @@
 """The page that organizers see after the server was restored from a backup.
 
 A restore pauses ticket sales and draws (ticket lotteries), because recent orders may be missing. On this page
-the organizer resumes them or keeps the sales closed.
+the organizer resumes them or keeps the sales closed. Revoked access may have returned, so an owner also
+checks who has access, and confirms what the restore has suspended.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from veltrix.features.organizers.restores import RestoreOut
 from veltrix.features.tasks.kinds import RESTORE_PAGE
 from veltrix.foundation.schemas.events import EventOut, EventPage
 from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.access.remaining_access import RemainingAccess, all_access
 from veltrix.pages.console.common.confirmation import count_recipients
 from veltrix.pages.console.common.pages import (
     Fields,
@@ -30,9 +32,12 @@ class RestorePages(PageGroup):
         # Times are shown in the time zone of one of the organizer's events.
         any_event = await visitor.api.read(EventPage, "/v1/events", limit=1)
         draw_events = await _events(visitor, restore.paused_draws)
+        has_access_list = restore.lost_from and visitor.api.may(Scope.ADMIN)
+        access = await all_access(visitor.api) if has_access_list else []
         return visitor.page(
             "restore.html",
             restore=restore,
+            access=[(each, _page_of(each)) for each in access],
             zone=next((event.time_zone for event in any_event.items), "UTC"),
             sales=await _events(visitor, restore.paused_sales),
             draws=[(event, await count_recipients(visitor, event, ["entered"])) for event in draw_events],
@@ -42,9 +47,16 @@ class RestorePages(PageGroup):
 
     @console_form("/restore", "resumeAfterRestore", Scope.WRITE)
     async def submit(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        events = {name: fields.get(name, "").split() for name in ("resume_sales", "keep_closed", "run_draws")}
-        await visitor.api.post("/v1/restore/resolve", {**events, "acknowledge": "acknowledge" in fields})
+        lists = ("resume_sales", "keep_closed", "run_draws", "confirm")
+        ids = {name: fields.get(name, "").split() for name in lists}
+        await visitor.api.post("/v1/restore/resolve", {**ids, "acknowledge": "acknowledge" in fields})
         return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, "saved")
+
+
+def _page_of(access: RemainingAccess) -> str:
+    """Return the page on which the access can be revoked."""
+    pages = {"key": "keys", "link": f"events/{access.event}/door", "webhook": f"webhooks/{access.id}"}
+    return "/console/" + pages.get(access.kind, f"team/{access.id}")
 
 
 async def _events(visitor: Visitor, ids: list[str]) -> list[EventOut]:

@@ -17,7 +17,7 @@ from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import HttpResponse
+from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import (
     count_draw_tickets,
     read_event,
@@ -32,6 +32,7 @@ from veltrix.pages.console.common.pages import (
     console_form,
     console_page,
 )
+from veltrix.pages.console.people.export import export_people
 from veltrix.pages.console.people.person_rows import PersonRows
 from veltrix.pages.console.people.selection import (
     default_selection,
@@ -108,7 +109,7 @@ class PeoplePages(PageGroup):
         )
 
     @console_form("/events/{event}/people", "chosenPeople", Scope.READ)
-    async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+    async def act(self, visitor: Visitor, fields: Fields) -> Sendable:
         """Start an action for the ticked orders, or else for all that match the query string."""
         selection = (
             ticked_orders(fields) or selection_of(visitor) or default_selection(await read_event(visitor))
@@ -120,26 +121,21 @@ class PeoplePages(PageGroup):
                 f"/console/events/{event_id}/{_PAGE_BY_ACTION[action]}?{urlencode(selection)}"
             )
         if action == "download":
-            endpoint = "exports"
-            body = {"by": "registration"}
-        elif action == "paid":
-            endpoint = "actions"
+            return await export_people(visitor, selection, "registration", "xlsx")
+        if action == "paid":
             body = {"action": "confirm"}
         elif action == "release":
-            endpoint = "actions"
             body = {"action": "release_unpaid"}
         elif action in TASK_ACTIONS:
-            endpoint = "actions"
             body = {"action": action}
         elif action == "ask":
-            endpoint = "actions"
             body = {"action": "ask_to_confirm"}
         else:
             raise Problem("not_found")
         job = await visitor.api.call(
-            JobOut, "POST", f"/v1/events/{event_id}/{endpoint}", {**body, "people": selection}
+            JobOut, "POST", f"/v1/events/{event_id}/actions", {**body, "people": selection}
         )
-        return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}{'/file' if job.file else ''}")
+        return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}")
 
 
 def ticked_orders(fields: Fields) -> Fields:

@@ -117,7 +117,7 @@ def all_handlers(
         *_events(base, features, pages),
         *_registrations(base, features),
         *_manual_payments(base, features),
-        JournalOperations(base.ports.queries, base.event_cache, base.journal),
+        JournalOperations(base.ports.queries, base.event_cache, base.journal, base.stores.restores),
         FinanceOperations(base.ports, base.signer, base.event_cache, base.journal),
         *_lists(base, features),
         features.answer_files.uploads,
@@ -387,7 +387,14 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
     presentations = PresentationOperations(base.stores.presentations, features.images, base.submitter.gateway)
     return [
         erasure_operations(base, features),
-        PauseOperations(base.ports.queries, base.event_cache, base.system_commands, base.stores.restores),
+        PauseOperations(
+            base.ports.queries,
+            base.event_cache,
+            base.system_commands,
+            base.stores.restores,
+            base.stores.suspensions,
+            base.notification.notification_settings,
+        ),
         AuditLogOperations(base.audit_log),
         ApiKeyOperations(base.ports.access, base.ports.clock, base.creators),
         DraftOperations(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
@@ -449,7 +456,7 @@ def _notification(base: Foundation, features: Features) -> list[object]:
             base.event_cache,
             base.registration_rows,
         ),
-        FactFeedOperations(base.ports.log, base.ports.queries, base.settings),
+        FactFeedOperations(base.ports.log, base.ports.queries, base.settings, base.stores.restores),
         SuppressionOperations(base.ports.clock, notification, hashes),
         features.mails.bounces,
     ]

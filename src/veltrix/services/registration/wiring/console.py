@@ -190,7 +190,7 @@ class Console:
             else OpenIdPages(console, base.signer, base.submitter.random_bytes, identities, provider)
         )
         self.low_booking_alerts = SeriesWarnings(base.ports.clock, base.settings, sign_ins, mails)
-        self.subscribers = Subscribers(sign_ins, mails)
+        self.subscribers = Subscribers(sign_ins, mails, base.stores.suspensions)
         self.handlers: list[object] = [
             console,
             SignInPages(console, base.ports.queries, base.ports.access, mails, passkeys, openid),
@@ -263,4 +263,6 @@ def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> Cons
         has_rules,
         RecordStore(base.ports.documents, base.signer, base.ports.entropy, "outdated-translation", str),
         {name: provider.traits for name, provider in base.stores.payment_accounts.providers.items()},
+        lambda: base.submitter.gateway.append_health.can_append,
+        base.stores.suspensions,
     )

@@ -209,6 +209,7 @@ class RegistrationParts:
             base.stream_hub,
             self.actions,
             base.notification.deliveries,
+            base.stores.restores,
         )
 
 
@@ -509,7 +510,12 @@ class Features:
         self.measurements = _measurements(base)
         self.draw_worker = _draw_worker(base)
         self.exports = RegistrationExports(
-            base.ports.queries, base.event_cache, base.registration_rows, base.isolation, base.people
+            base.ports.queries,
+            base.event_cache,
+            base.registration_rows,
+            base.isolation,
+            base.people,
+            base.signer,
         )
         self.images = _images(base)
         self.websites = WebsiteOperations(
@@ -683,7 +689,14 @@ def _draw_worker(base: Foundation) -> DrawWorker:
 
 def _door_access(base: Foundation, tickets: DoorTicketReader) -> DoorAccess:
     return DoorAccess(
-        base.ports, base.settings, base.signer, base.actors, tickets, base.stores.series, base.event_cache
+        base.ports,
+        base.settings,
+        base.signer,
+        base.actors,
+        tickets,
+        base.stores.series,
+        base.event_cache,
+        base.stores.suspensions,
     )
 
 

@@ -86,6 +86,7 @@ from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.records.statement_times import StatementTimeStore
+from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.foundation.web.event_streams import StreamHub
 from veltrix.foundation.web.links import Links
@@ -160,6 +161,7 @@ class Stores:
         self.bank_records = bank_records(ports.documents, ports.queries, ports.vault, signer, ports.entropy)
         self.changes = RecordChangeLog(ports, signer)
         self.restores = RestoreStore(ports.documents)
+        self.suspensions = Suspensions(ports.documents)
         self.statement_times = StatementTimeStore(ports.documents, signer, ports.entropy)
         self.unconfirmed_refunds = UnconfirmedRefunds(
             ports.documents, ports.queries, signer, ports.entropy, self.restores, self.refund_files
@@ -272,7 +274,7 @@ class Foundation:
         self.journal_balance = BalanceCheck(ports.journal, self.meters)
         self.journal = self._build_journal()
         self.record_webhooks = RecordWebhooks(
-            self.ports.queries, self.ports.clock, self.notification, self.stores.changes
+            self.ports.queries, self.ports.clock, self.notification, stores.changes, stores.restores
         )
         self.registration_rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
 

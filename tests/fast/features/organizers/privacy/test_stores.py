@@ -9,18 +9,14 @@ unmatched bank payment.
 
 from __future__ import annotations
 
-import ast
 import hashlib
-import importlib
 import re
 from contextlib import suppress
 from email import message_from_bytes, policy
-from pathlib import Path
 
 import msgspec
 import pytest
 
-import veltrix
 from tests.support.invoices.business import ADDRESS, SELLER, request_invoice
 from tests.support.messaging.harness import MessageHarness as MailOffice
 from tests.support.payments.questions import StatementImporter, statement
@@ -39,6 +35,7 @@ from tests.support.series.courses import create_course_series
 from tests.support.series.passes import book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.series import fetch_dates
 from tests.support.site.my_tickets import wait_for_ticket_mails
+from tests.support.stored_kinds import record_kinds, tables
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formats.encoding.wire import decode_command
@@ -50,7 +47,6 @@ from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import OPEN, NoticeFilter, NoticeStatus
 from veltrix.services.registration.wiring.personal_data import personal_data_stores
 
-SOURCE = Path(veltrix.__file__).parent
 REASON_ONLY_IDS = "has only ids, amounts, times and states"
 REASON_ORGANIZER_DATA = "is about organizers, their members, or what they offer"
 REASON_IN_LEDGER = "is encrypted with the keys that an erasure destroys, and exported from the ledger"
@@ -111,27 +107,6 @@ ZENOBIA_MARKERS = ("zenobia", "palmyra", PAYING_IBAN.lower(), ENTERED_IBAN.lower
 """Strings that reveal Zenobia's data wherever they occur."""
 RETAINED_PAYMENT_REFERENCE = "cash from Zenobia"
 """A payment reference typed by the organizer. An erasure keeps it, and reports that it did."""
-
-
-def record_kinds():
-    """Yield the kind of every `RecordStore` in the source."""
-    for path in SOURCE.rglob("*.py"):
-        text = path.read_text("utf-8")
-        for node in ast.walk(ast.parse(text)) if re.search(r"RecordStore(\[.*\])?\(", text) else ():
-            if isinstance(node, ast.Call) and ast.unparse(node.func).startswith("RecordStore"):
-                kind = node.args[3]  # RecordStore(documents, signer, entropy, kind, type_)
-                name = ".".join(("veltrix", *path.relative_to(SOURCE).with_suffix("").parts))
-                module = importlib.import_module(name)
-                if isinstance(kind, ast.Name):
-                    yield getattr(module, kind.id)
-                else:  # for an f-string, use its constant prefix
-                    yield (kind.values[0] if isinstance(kind, ast.JoinedStr) else kind).value.rstrip("-_.:/")
-
-
-def tables():
-    for path in (SOURCE / "adapters/sqlite/sql").glob("*.sql"):
-        for table in re.findall(r"CREATE TABLE (\w+)", path.read_text("utf-8")):
-            yield f"{path.stem}.{table}"
 
 
 def test_every_kind_of_record_and_every_table_is_accounted_for():

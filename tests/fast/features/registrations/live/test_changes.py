@@ -145,9 +145,11 @@ async def test_stream_resumes_with_an_id_from_another_process():
             await platform.register(other, order_body(name))
         newer = EventFactSource(
             platform.service.foundation.ports.queries,
-            platform.service.foundation.settings,
             EventFactCache(
-                platform.service.foundation.ports.queries, platform.service.foundation.settings, event
+                platform.service.foundation.ports.queries,
+                platform.service.foundation.settings,
+                event,
+                id_ranges=(),
             ),
         )
         first_update = await newer.next_event("")  # like a process with an empty cache

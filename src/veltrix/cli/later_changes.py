@@ -1,0 +1,109 @@
+"""The part of `veltrix restore` about access that was taken away after the backup."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import asdict, replace
+from itertools import groupby
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import typer
+
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.output import Progress, print_json, print_text, warn
+
+if TYPE_CHECKING:
+    from veltrix.config import Config
+    from veltrix.ops.restoring.repair import ListedChange, RestoreReport
+
+_MINUTE_CHARS: Final = len("2026-12-20T14:30")
+
+
+def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool, quiet: bool) -> None:
+    """Copy the old directory if there is one, or else the replica's end. A later run reuses the copy.
+
+    The replica is not read for the replacement of a lost log or key, or for a trial copy of a backup.
+    """
+    from veltrix.app.data_directory import REPLICA, DataDirectory, Restoring
+    from veltrix.app.replica.setup import replica_of
+    from veltrix.config.trial import is_trial
+    from veltrix.ops.restoring import later_state
+    from veltrix.ports.errors import PortError
+
+    data = DataDirectory.of(config)
+    if data.restoring is None:
+        later_state.discard_later_state(data)
+    marker = data.restoring or Restoring()
+    reads_replica = bool(marker.at) if marker.backup == REPLICA else not (is_replacement or is_trial(config))
+    with Progress("Reading the later state", quiet=quiet) as progress:
+        if old is not None:
+            later_state.copy_old_directory(data, old, progress.step)
+        elif reads_replica and config.replica.url and not data.later.exists():
+            try:
+                with closing(replica_of(config)) as replica:
+                    later_state.download_replica_end(data, replica, progress.step)
+            except PortError as error:
+                if marker.backup == REPLICA:  # it was readable a moment ago, so another run can succeed
+                    raise
+                warn(f"the replica is not compared with the restored data: {error}")
+
+
+def review_changes(config: Config, changes: Sequence[ListedChange], *, preview: bool, as_json: bool) -> None:
+    """List the changes, and ask on a terminal. A preview or a refusal leaves the restore unfinished."""
+    from veltrix.app.data_directory import DataDirectory
+
+    if as_json:
+        if preview:
+            print_json({"later_changes": [asdict(change) for change in changes]})
+            raise typer.Exit(ExitCode.NEGATIVE)
+        return
+    repeated = [change for change in changes if not change.skipped]
+    _print_changes("These changes were made after the backup, and will be repeated:", repeated)
+    _print_changes("These will NOT be repeated:", [change for change in changes if change.skipped])
+    if preview and not changes:
+        print_text("No later change was found.")
+    asks = repeated and sys.stdin.isatty() and sys.stdout.isatty()
+    if preview or (asks and not typer.confirm("Repeat them?")):
+        print_text(
+            "Nothing was repeated, and the restore is not complete. To complete it, run "
+            f"`{DataDirectory.of(config).command('restore')}`. "
+            "Add `--skip-after TIME` to skip a thief's work."
+        )
+        raise typer.Exit(ExitCode.NEGATIVE)
+
+
+def _print_changes(title: str, changes: Sequence[ListedChange]) -> None:
+    """Print equal changes within a minute as one line, with the time of the first."""
+    if changes:
+        print_text(title)
+    for _, group in groupby(changes, lambda change: replace(change, at=(change.at or "")[:_MINUTE_CHARS])):
+        first, *others = group
+        line = f"  {first.at or 'time unknown':<24}  {first.organizer}: {first.text}"
+        notes = (others and f"{len(others) + 1:,} times", first.by and f"by {first.by}", first.skipped)
+        print_text("; ".join([line, *(str(note) for note in notes if note)]))
+
+
+def print_lost_access(report: RestoreReport) -> None:
+    """Print the lost period, and the access that may have returned."""
+    if (period := report.lost_period) is None:
+        return
+    times = f"from {period.since} to {period.until}"
+    if period.repeat:
+        print_text(
+            f"If the data is from a backup, organizers must repeat their {' and '.join(period.repeat)} "
+            f"{times}.\nThese may have returned: {', '.join(report.may_have_returned)}."
+        )
+    else:
+        print_text(f"Orders and other changes {times} are lost.")
+    if report.later_state_until:
+        count = sum(not change.skipped for change in report.later_changes)
+        print_text(
+            f"Repeated {count:,} changes from the later state, which ends at {report.later_state_until}."
+        )
+    print_text(
+        f"Ended {report.ended_sign_ins:,} console sign-ins. Owners check their members, API keys, links and "
+        "endpoints on After the restore in the console."
+    )

@@ -1,0 +1,95 @@
+"""Finds what people have refused since the backup: mails, the use of a consent, and keeping their data."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from veltrix.domain.events.event import Form
+from veltrix.domain.orders.payloads import payload_of
+from veltrix.features.registrations.consents import given_consents, withdraw_consent
+from veltrix.formats.encoding.encryption import Person
+from veltrix.formats.encoding.wire import decode_command
+from veltrix.foundation.schemas.personal_data import decrypt_payloads
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.ops.restoring.comparison import Comparison, LaterChange, Origin
+from veltrix.ops.restoring.later_erasures import LaterErasures
+from veltrix.ops.restoring.later_state import surviving
+from veltrix.ops.restoring.precautions import orders_of_all_events
+from veltrix.ports.notification.settings import Reason, Suppression
+from veltrix.ports.paging import read_pages
+
+if TYPE_CHECKING:
+    from veltrix.ops.restoring.session import RestoreSession
+
+
+async def later_suppressions(comparison: Comparison) -> AsyncIterator[LaterChange]:
+    """Yield the new suppressions. Only those that an organizer entered can be skipped."""
+    settings = comparison.session.foundation.notification.notification_settings
+    later = surviving(comparison.later.notification_settings)
+    for organizer in comparison.organizers:
+        read = partial(later.suppressions, organizer)
+        async for page in read_pages(read, None, lambda each: (each.address, each.category)):
+            known = await settings.suppressed([(organizer, each.address) for each in page])
+            for suppression in page:
+                if suppression.category not in known.get((organizer, suppression.address), ()):
+                    build = comparison.removal if suppression.reason is Reason.MANUAL else LaterChange
+                    repeat = partial(_suppress, comparison.session, suppression)
+                    text = f"suppress an address ({suppression.reason})"
+                    yield build(organizer, text, repeat, Origin(suppression.created_ms))
+
+
+async def _suppress(session: RestoreSession, suppression: Suppression) -> None:
+    if suppression.reason is Reason.UNSUBSCRIBE:
+        await session.features.mails.news_consents.request_review(suppression.organizer)
+    await session.foundation.notification.notification_settings.suppress([suppression])
+
+
+async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChange]:
+    ports = comparison.session.foundation.ports
+    later_queries, later_vault = surviving(comparison.later.queries), surviving(comparison.later.vault)
+    async for event, order in orders_of_all_events(ports.queries):
+        if (later_order := await later_queries.registration(order.id)) is None:
+            continue
+        for ticket in (None, *(ticket.number for ticket in order.guests(with_ended=True))):
+            payload, later_payload = payload_of(order, ticket).box, payload_of(later_order, ticket).box
+            if payload == later_payload:
+                continue
+            (person,) = await decrypt_payloads(ports.vault, event.id, [payload])
+            (later,) = await decrypt_payloads(later_vault, event.id, [later_payload])
+            time = format_timestamp(later_order.changed_ms)
+            if person and later and (times := _withdrawals(person, later, event.spec.form, time)):
+                text = f"withdraw the consent to {', '.join(times)} in {order.id}"
+                repeat = partial(_withdraw, comparison.session, order.id, ticket, person, times)
+                yield LaterChange(event.organizer, text, repeat)
+
+
+def _withdrawals(person: Person, later: Person, form: Form, default_time: str) -> dict[str, str]:
+    """Return the time of each withdrawal, by consent. A ticket's next holder lacks consents without one."""
+    recorded = {consent.key: consent.withdrawn for consent in later.consents if consent.withdrawn}
+    return {
+        key: recorded.get(key, default_time)
+        for key in sorted(given_consents(person, form) - given_consents(later, form))
+        if key in recorded or later.email == person.email
+    }
+
+
+async def _withdraw(
+    session: RestoreSession, order_id: str, ticket: int | None, person: Person, times: dict[str, str]
+) -> None:
+    for key, time in times.items():
+        withdraw_consent(person, key, time)
+    # Earlier steps of the restore may have changed the order's version.
+    if order := await session.foundation.ports.queries.registration(order_id):
+        await session.features.mails.news_consents.save_withdrawal(order, person, ticket)
+
+
+async def erased_people(comparison: Comparison) -> AsyncIterator[LaterChange]:
+    erasures = LaterErasures(comparison.session)
+    for record in surviving(comparison.later.read_erasures)():
+        envelope = decode_command(record)
+        view = await comparison.session.foundation.ports.queries.event(envelope.event)
+        text = f"erase a person in {view.event.spec.slug if view else envelope.event}"
+        repeat = partial(erasures.repeat, envelope)
+        yield comparison.removal(envelope.organizer, text, repeat, Origin(envelope.stamp_ms or 0))

@@ -1,0 +1,111 @@
+"""Tests on a real server that a restore gives no access back, and uses no id twice."""
+
+import json
+import sqlite3
+from contextlib import closing
+from datetime import UTC, datetime
+
+from tests.support import access_kinds
+from tests.support.access_kinds import Site
+from tests.support.replica.machine import running_machine
+from tests.support.replica.storage import replica_settings
+from tests.support.season.real_storage import play_on_real_storage
+
+KINDS = (access_kinds.api_key, access_kinds.member, access_kinds.personal_data, access_kinds.session)
+
+
+async def backed_up_site(server, backups):
+    """Return an organizer with a grant of each kind, and the options that restore their backup."""
+    site = Site(server.public, await server.key())
+    await site.open_event()
+    grants = {kind.__name__: await kind(site) for kind in KINDS}
+    assert (await server.run("backup", str(backups)))[0] == 0
+    return site, grants, ("restore", "--from", str(next(backups.iterdir())))
+
+
+async def working(grants):
+    return {name for name, grant in grants.items() if await grant.works()}
+
+
+async def move_away(server):
+    await server.stop()
+    return server.directory.rename(server.directory.with_name("old"))
+
+
+async def test_a_season_with_restarts_and_restores_keeps_its_laws():
+    await play_on_real_storage(seed=1)
+
+
+async def test_an_operator_previews_and_skips_a_thiefs_work_and_suspends_access(platform, tmp_path):
+    """The options of the preview also hold for the run that completes the restore."""
+    site, grants, restore = await backed_up_site(platform, tmp_path / "backups")
+    await site.invite("owner", email="lost@example.org")
+    theft = datetime.now(UTC).isoformat()
+    for name in ("member", "personal_data", "api_key"):
+        await grants[name].take_away()
+    old = await move_away(platform)
+
+    code, out = await platform.run(*restore, "--later-data", str(tmp_path))
+    assert (code, "has no data of the restored installation" in out) == (3, True), out
+    options = "--later-data", str(old), "--skip-after", theft, "--suspend-access"
+    code, out = await platform.run(*restore, *options, "--preview")
+    repeated, _, skipped = out.partition("NOT be repeated")
+    assert (code, "revoke the API key" in repeated) == (1, True), out
+    assert "remove the manager" in skipped and "erase a person" in skipped, out
+    assert (await platform.run("serve", "--port", "0"))[0] == 3
+
+    code, out = await platform.run("restore")
+    assert (code, "veltrix member invite --organizer acme" in out) == (0, True), out
+    assert not (platform.directory / "later").exists()
+    await platform.start()
+    assert not await site.answers("/v1/members", site.key)
+    site.key = await platform.key()
+    assert await working(grants) == {"member", "personal_data"}
+    assert "! suspended access: 1 item(s) of acme" in (await platform.run("doctor", "--url", platform.url))[1]
+    (address,) = [each["email"] for each in (await site.api("GET", "/members"))["items"] if each["email"]]
+    _, out = await platform.run("member", "invite", "--organizer", "acme", "--email", address, "--json")
+    assert await site.answers("/console/team", cookie=await site.submit(json.loads(out)["url"]))
+
+
+async def test_without_a_later_state_the_restore_signs_out_and_names_what_may_be_back(platform, tmp_path):
+    _, grants, restore = await backed_up_site(platform, tmp_path / "backups")
+    await move_away(platform)
+    code, out = await platform.run(*restore, "--pause-sales")
+    assert code == 0, out
+    for text in ("erasures and revocations from 2", "may have returned: revoked API keys", "Ended 1 console"):
+        assert text in out
+    await platform.start()
+    assert await working(grants) == {"api_key", "member", "personal_data"}
+    _, out = await platform.run("doctor", "--url", platform.url)
+    assert "✓ unaccounted money: none" in out and "! paused sales: 1 item(s) of acme" in out, out
+
+
+async def test_lost_and_emptied_files_of_the_old_directory_revoke_nothing(platform, tmp_path):
+    _, grants, restore = await backed_up_site(platform, tmp_path / "backups")
+    await grants["personal_data"].take_away()
+    old = await move_away(platform)
+    for file in old.glob("members.db*"):
+        file.write_bytes(b"damaged" * 1_000)
+    with closing(sqlite3.connect(old / "access.db")) as access:
+        access.executescript("DELETE FROM api_keys; DROP TABLE stamp")  # as if it had been created anew
+    _, out = await platform.run(*restore, "--later-data", str(old), "--json")
+    assert json.loads(out)["may_have_returned"] == ["revoked API keys", "removed or demoted members"]
+    await platform.start()
+    assert await working(grants) == {"api_key", "member"}
+
+
+async def test_a_backup_and_an_earlier_time_are_compared_with_the_replicas_end(tmp_path):
+    async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+        _, grants, restore = await backed_up_site(machine, tmp_path / "backups")
+        await machine.stop()
+        earlier = datetime.now(UTC).isoformat()
+        await machine.start()
+        for name in ("api_key", "member", "personal_data"):
+            await grants[name].take_away()
+        await machine.wait_until_replicated()
+        await machine.crash_and_wipe()
+        trial = await machine.empty_clone("trial").restore("--at", earlier, "--trial")
+        assert (len(trial["later_changes"]), trial["may_have_returned"]) == (3, [])
+        assert (await machine.run(*restore))[0] == 0
+        await machine.start()
+        assert await working(grants) == {"session"}
