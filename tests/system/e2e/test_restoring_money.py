@@ -75,7 +75,8 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
 
         await platform.start()
         _, out = await platform.run("doctor", "--no-canary", "--url", platform.url)
-        assert "3 item(s) of acme" in out  # the organizer's open items, listed below
+        assert "unaccounted money: 2 item(s) of acme" in out
+        assert "paused sales: 1 item(s) of acme" in out
         code, out = await platform.run("payments", "check", "--data", str(platform.directory), "--json")
         kinds = sorted(item["kind"] for item in json.loads(out)["open_items"])
         assert (code, kinds) == (1, ["paused_sales", "refunded_ticket", "unknown_payment"])
