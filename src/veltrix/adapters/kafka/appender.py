@@ -36,7 +36,7 @@ _SWEEP_INTERVAL_S: Final = 0.1
 _QUEUE_FULL_RETRY_S: Final = 0.005
 PAUSE_FACTOR: Final = 8
 """The pause after a burst, as a multiple of the time until its acknowledgement."""
-PAUSE_MAX_S: Final = 0.1
+PAUSE_MAX_S: Final = 0.25
 FULL_BURST: Final = 100
 """This many waiting records end a pause."""
 
