@@ -251,7 +251,7 @@ def _describe_basis(result: PlanResult) -> str:
     if not result.prediction.is_extrapolated:
         return f"From measuring this machine on {day} ({setup_summary})."
     engines = (
-        f" PostgreSQL has {setup.database_cores:,} more cores, and Kafka is assumed to keep up."
+        f" The engines share these cores, and PostgreSQL's primary can use {setup.database_cores:,}."
         if setup.is_cluster
         else ""
     )

@@ -11,7 +11,8 @@ visits, as in `foundation/commands/intake.py`.
 
 Each payment waits for several fsyncs of the measured disk, which also stands in for a cluster's database.
 Sending limits are unused at the start. The model omits the disk for orders, the proxy's work besides TLS,
-network delays, the mail server's speed, Kafka, other sales, and a draw's run and result mails.
+network delays, the mail server's speed, other sales, and a draw's run and result mails. A cluster's engines
+share its cores, as on deployed hosts.
 """
 
 from __future__ import annotations
@@ -39,6 +40,10 @@ _ORDERS_PER_BATCH: Final = 50  # started together by one HTTP process: commands/
 _MAILS_SHARE: Final = 0.5  # the fraction of a tick that mails get while they compete with requests
 PROVIDER_LATENCY_S: Final = 0.3
 _PAYMENT_FSYNCS: Final = 10  # seven commits, each also waiting about half of an earlier commit
+# What a cluster costs beside the calibration on one machine, from `make rush`.
+_CLUSTER_HTTP_FACTOR: Final = 2.0  # its HTTP processes also talk to the engines
+_CLUSTER_CPU_FACTOR: Final = 2.9  # all services, engines and load balancers
+_CLUSTER_IDLE_CORES: Final = 0.45  # heartbeats and polls
 _EPSILON: Final = 1e-6
 
 Load = dict[Resource, float]
@@ -169,19 +174,22 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
 
 def load_of(cost: Cost, setup: Setup, events: int) -> Load:
     """Spread a cost over the resources. A process uses at most one core, and an event has one decider."""
-    cores = setup.cores - setup.cores_taken
+    cores, http_s, server_s = setup.cores - setup.cores_taken, cost.http_s, cost.server_s
+    if setup.is_cluster:
+        cores = max(cores - _CLUSTER_IDLE_CORES, cores / 2)
+        http_s, server_s = http_s * _CLUSTER_HTTP_FACTOR, server_s * _CLUSTER_CPU_FACTOR
     generator_s = cost.generator_s if setup.has_generator else 0.0
     deciding_s = cost.decider_s if setup.http_processes else cost.server_s
     database_s = cost.database_s if setup.is_cluster else 0.0
     partitions = min(events, setup.partitions)
     return {
-        Resource.HTTP: cost.http_s / setup.http_processes if setup.http_processes else 0.0,
+        Resource.HTTP: http_s / setup.http_processes if setup.http_processes else 0.0,
         # Events are spread over partitions, which work in parallel. The limit is either the decider with the
         # most partitions, or a single partition, which also waits for its database commits.
         Resource.DECIDER: max(deciding_s * math.ceil(partitions / setup.deciders), deciding_s + database_s)
         / partitions,
         Resource.DATABASE: database_s / setup.database_cores,
-        Resource.CORES: (cost.server_s + cost.proxy_s + generator_s) / cores,
+        Resource.CORES: (server_s + cost.proxy_s + generator_s) / cores,
         Resource.TLS: cost.proxy_s / cores,
         Resource.BANDWIDTH: cost.sent_bytes * 8 / (setup.bandwidth_mbit * 1e6),
         Resource.GENERATOR: generator_s,

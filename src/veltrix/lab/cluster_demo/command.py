@@ -61,7 +61,7 @@ class ClusterDemo:
     async def _run(self) -> None:
         recording = self._recording
         recording.announce("Starting three nodes each of etcd, Kafka and PostgreSQL, and the services")
-        recording.note("Early failover of PostgreSQL is on; by default it is off")
+        recording.note("Early failover of PostgreSQL is on, as in a newly deployed cluster")
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._view.run())]
             async with set_up_stage(self._cluster, recording.show_progress, RUSH_BROWSERS) as stage:

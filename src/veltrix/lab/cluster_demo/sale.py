@@ -30,7 +30,7 @@ _RATE_MAX_PER_S: Final = 50.0
 _PAYING_PER_S: Final = 1.0
 RUSH_BROWSERS: Final = 10_000
 _TRIAL_S: Final = 6.0
-_CALM_S: Final = 10.0
+_CALM_S: Final = 14.0
 """How long the sale goes on between a recovery and the next fault."""
 _SALE_MAX_S: Final = 1800.0
 _POLL_S: Final = 0.2

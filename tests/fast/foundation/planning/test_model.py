@@ -211,6 +211,15 @@ def test_time_of_one_busy_process_is_orders_times_cost():
     assert outcome.busy[Resource.DECIDER] == pytest.approx(1)
 
 
+@pytest.mark.parametrize(("cores", "expected_s"), [(2, 10 * 2.9 / (2 - 0.45)), (100, 10)])
+def test_cluster_pays_for_its_engines_on_the_same_cores_and_in_its_http_processes(cores, expected_s):
+    """On one machine, two processes would serve these orders in 5 s."""
+    cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, cores=cores, http_processes=2)
+    costs = costs_with_only(free_order=Cost(http_s=0.001))
+    outcome = simulate(Situation(people=10_000, seats=10**6), cluster, costs)
+    assert outcome.all_answered_s == pytest.approx(expected_s)
+
+
 def test_more_deciders_help_only_with_several_events():
     costs = costs_with_only(free_order=Cost(decider_s=0.001))
     cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, deciders=4)
