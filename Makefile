@@ -211,7 +211,7 @@ HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
 REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --events 2 --allow-slow \
 	--rate $(or $(RATE),16 --fit-rate) --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
-# These are also measured without early failover, which is the default.
+# These are also measured without early failover.
 LEASE_FAULTS = $(filter $(or $(FAULTS),%),postgres-node-kill $(if $(filter-out 0,$(HOSTS)),host-cut))
 rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
 	@$(INSTALL) --cluster
