@@ -29,9 +29,12 @@ def test_table_shows_the_worst_figures_and_compares_the_control_with_one_machine
     print_table([SINGLE, control, replace(control, last_ticket_s=40.0, cpu_ms=6.0), killed], console)
     lines = [" ".join(line.split()) for line in console.file.getvalue().splitlines()]
     assert {
-        "nothing 2 0 0 0 40.0 10.00 20.0 7.5 PASS",
-        "postgres-node-kill 1 7 0 0 20.0 10.00 20.0 - FAIL",
-        "Beside one machine: 2.00 times the time until the last ticket.",
-        "Beside one machine: 2.50 times the CPU.",
+        "runs 1 2 1",
+        "unanswered 0 0 7",
+        "last ticket, s 20.00 40.00 20.00",
+        "CPU for a person, ms 3.00 7.50 -",
+        "verdict PASS PASS FAIL",
+        "The cluster needs 2.00 times the time of veltrix serve.",
+        "The cluster needs 2.50 times the CPU of veltrix serve.",
         "postgres-node-kill: 7 unanswered",
     } <= set(lines)

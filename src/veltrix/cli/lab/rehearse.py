@@ -7,7 +7,7 @@ A rehearsal injects one fault, measures the recovery and checks the invariants. 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, NoReturn
+from typing import TYPE_CHECKING, Annotated, Final, NoReturn
 
 import typer
 
@@ -34,6 +34,9 @@ if TYPE_CHECKING:
     from veltrix.lab.rehearsal.rehearse import Rehearsal
     from veltrix.lab.rehearsal.report import Result
     from veltrix.lab.rehearsal.rush import Rush
+
+_RATE_PER_S: Final = 40.0
+_EVENTS: Final = 6
 
 FaultNames = Annotated[
     list[str] | None,
@@ -79,7 +82,8 @@ RushSize = Annotated[
         metavar="N",
         min=0,
         max=100_000,
-        help="Instead of a steady load, let N browsers order free tickets at once, with early failover.",
+        help="Instead of a steady load, let N browsers order free tickets at once: from `veltrix serve` for "
+        "comparison, and then from the cluster, with early failover.",
         show_default=False,
     ),
 ]
@@ -98,10 +102,10 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     repeat: Repeat = 1,
     profile: ClusterProfile = None,
     hosts: Hosts = 0,
-    rate: Rate = 40.0,
+    rate: Rate = _RATE_PER_S,
     fit_rate: FitRate = False,
     allow_slow: AllowSlow = False,
-    events: Events = 6,
+    events: Events = _EVENTS,
     rush: RushSize = 0,
     over: RushTime = 0.0,
     pay: RushPays = False,
@@ -125,9 +129,10 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     from veltrix.lab.rehearsal.rush import Rush
 
     with cluster_errors_as_failures():
-        _check_options(fault or [], rush=rush, changes_rush=bool(over or pay))
+        is_steady = bool(markdown or remark or more or fit_rate) or (rate, events) != (_RATE_PER_S, _EVENTS)
+        _check_options(fault or [], rush=rush, needs_rush=bool(over or pay), is_steady=is_steady)
         cluster = _open_cluster(directory.resolve(), profile, hosts, processing)
-        cluster = switch_early_failover(cluster, early_failover or rush > 0)
+        cluster = switch_early_failover(cluster, early_failover or (rush > 0 and cluster.plan.under_patroni))
         if keep and not cluster.is_running:
             cluster.up()
         if rush:
@@ -136,7 +141,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         results = report.read_results(results_file) if more else []
         if not more:
             results_file.unlink(missing_ok=True)
-        faults = _select_faults(fault or [], cluster)
+        faults, rehearsal = _select_faults(fault or [], cluster), Rehearsal(rate_per_s=rate, events=events)
 
         def record_result(result: Result) -> None:
             results.append(result)
@@ -144,7 +149,6 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
             if not as_json:
                 report.print_result(result, console())
 
-        rehearsal = Rehearsal(rate_per_s=rate, events=events)
         rate = run_and_clean_up(
             _run_faults(cluster, faults, repeat, rehearsal, record_result, fit_rate=fit_rate),
             clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
@@ -169,8 +173,13 @@ def _rehearse_rush(
     from veltrix.lab.rehearsal.interruptions import run_and_clean_up
     from veltrix.lab.rehearsal.rush import FAULTS, rehearse_rushes
     from veltrix.lab.rehearsal.rush_report import print_table
+    from veltrix.ops.setup.cluster_files.topology import Kind
 
     faults = [fault for fault in _select_faults(names, cluster) if fault.name in FAULTS]
+    if len(cluster.plan.nodes_of(Kind.PROCESSING)) == 1:
+        if "processing-kill" in names:
+            raise typer.BadParameter("in a rush, processing-kill needs a successor: use --profile ha")
+        faults = [fault for fault in faults if fault.name != "processing-kill"]
     results = run_and_clean_up(
         rehearse_rushes(cluster, rush, faults, repeat, partial(_print_step, "rush")),
         clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
@@ -246,13 +255,17 @@ def _open_cluster(directory: Path, profile: ProfileName | None, hosts: int, proc
     return cluster
 
 
-def _check_options(names: Sequence[str], *, rush: int, changes_rush: bool) -> None:
+def _check_options(names: Sequence[str], *, rush: int, needs_rush: bool, is_steady: bool) -> None:
     """Reject unknown faults and options that do not go together, before starting a cluster."""
     from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
     from veltrix.lab.rehearsal.rush import FAULTS
 
-    if changes_rush and not rush:
+    if needs_rush and not rush:
         raise typer.BadParameter("--over and --pay need --rush")
+    if is_steady and rush:
+        raise typer.BadParameter(
+            "--rush excludes --rate, --fit-rate, --events, --more, --markdown and --remark"
+        )
     if rush and not set(names) <= set(FAULTS):
         raise typer.BadParameter(f"a rush supports only the faults {', '.join(FAULTS)}")
     for name in names:

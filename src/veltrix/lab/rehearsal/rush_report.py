@@ -9,23 +9,30 @@ from typing import Final, Self
 
 from rich.box import SIMPLE_HEAD
 from rich.console import Console
-from rich.table import Table
+from rich.table import Column, Table
 
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.browsers.report import BrowserReport
 from veltrix.lab.rehearsal.journeys import longest_wait_s
 
 ONE_MACHINE: Final = "one machine"
-_COLUMNS: Final = {
-    "unanswered": ("no\nanswer", 0),
-    "error_pages": ("error\npages", 0),
-    "pool_timeouts": ("pool\ntime-outs", 0),
-    "last_ticket_s": ("last\nticket", 1),
-    "median_wait_s": ("median\nwait", 2),
-    "longest_wait_s": ("max\nwait", 1),
-    "cpu_ms": ("CPU\nms", 1),
+_CONTROL: Final = "nothing"
+_HEADINGS: Final = {ONE_MACHINE: "veltrix serve", _CONTROL: "cluster"}
+_COMPARED: Final = {"last_ticket_s": "time", "cpu_ms": "CPU"}
+_LEGEND: Final = (
+    "Each figure is the worst of its runs. PASS: everybody has a ticket and its mail, and all checks hold."
+)
+_FIGURES: Final = {
+    "browsers": ("browsers", ",.0f"),
+    "unanswered": ("unanswered", ",.0f"),
+    "error_pages": ("error pages", ",.0f"),
+    "pool_timeouts": ("database pool time-outs", ",.0f"),
+    "last_ticket_s": ("last ticket, s", ".2f"),
+    "median_wait_s": ("median wait, s", ".2f"),
+    "longest_wait_s": ("longest wait, s", ".2f"),
+    "cpu_ms": ("CPU for a person, ms", ".2f"),
 }
-"""The heading and the number of decimals of each figure."""
+"""The label and the format of each figure."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,25 +74,27 @@ class RushResult:
 
 def print_table(results: Sequence[RushResult], console: Console) -> None:
     """Print the worst figures of each fault, the comparison with one machine, and all failures."""
-    headings = [heading for heading, _ in _COLUMNS.values()]
-    table = Table("fault", "n", *headings, "verdict", box=SIMPLE_HEAD, padding=0, show_edge=False)
-    for column in table.columns[1:]:
-        column.justify = "right"
-    worst: dict[str, dict[str, float]] = {}
-    for fault in dict.fromkeys(result.fault for result in results):
-        runs = [result for result in results if result.fault == fault]
-        figures = worst[fault] = {name: max(getattr(run, name) or 0 for run in runs) for name in _COLUMNS}
-        cells = [
-            "-" if getattr(runs[0], name) is None else f"{figures[name]:.{digits}f}"
-            for name, (_, digits) in _COLUMNS.items()
-        ]
-        table.add_row(fault, str(len(runs)), *cells, "FAIL" if any(run.failures for run in runs) else "PASS")
+    groups = {result.fault: [run for run in results if run.fault == result.fault] for result in results}
+    headings = (Column(_HEADINGS.get(fault, fault.replace("-", " ")), justify="right") for fault in groups)
+    table = Table(Column(no_wrap=True), *headings, box=SIMPLE_HEAD, padding=0, show_edge=False)
+    table.add_row("runs", *(str(len(runs)) for runs in groups.values()))
+    comparisons = []
+    for name, (label, number_format) in _FIGURES.items():
+        worst = {
+            fault: max(getattr(run, name) for run in runs)
+            for fault, runs in groups.items()
+            if getattr(runs[0], name) is not None
+        }
+        table.add_row(
+            label, *(format(worst[fault], number_format) if fault in worst else "-" for fault in groups)
+        )
+        if name in _COMPARED and {_CONTROL, ONE_MACHINE} <= worst.keys():
+            ratio = worst[_CONTROL] / worst[ONE_MACHINE]
+            comparisons.append(f"The cluster needs {ratio:.2f} times the {_COMPARED[name]} of veltrix serve.")
+    table.add_row(
+        "verdict", *("FAIL" if any(run.failures for run in runs) else "PASS" for runs in groups.values())
+    )
     console.print(table)
-    console.print("Times are in seconds. Each figure is the worst of its runs. CPU: for each person.")
-    if (cluster := worst.get("nothing")) and (single := worst.get(ONE_MACHINE)):
-        for name, label in ("last_ticket_s", "time until the last ticket"), ("cpu_ms", "CPU"):
-            if single[name]:
-                console.print(f"Beside one machine: {cluster[name] / single[name]:.2f} times the {label}.")
-    for result in results:
-        for failure in result.failures:
-            console.print(f"{result.fault}: {failure}", markup=False)
+    failures = [f"{result.fault}: {failure}" for result in results for failure in result.failures]
+    for line in (_LEGEND, *comparisons, *failures):
+        console.print(line, markup=False)
