@@ -82,8 +82,9 @@ RushSize = Annotated[
         metavar="N",
         min=0,
         max=100_000,
-        help="Instead of a steady load, let N browsers order free tickets at once: from `veltrix serve` for "
-        "comparison, and then from the cluster, with early failover.",
+        help="Instead of a steady load, let N browsers order free tickets at once, with early failover. "
+        "Its faults are nothing, processing-kill, kafka-leader-kill and postgres-node-kill. Without --over "
+        "and --pay, it also runs on `veltrix serve`, for comparison.",
         show_default=False,
     ),
 ]

@@ -70,7 +70,8 @@ async def rehearse_rushes(
 
     def record(result: RushResult) -> None:
         results.append(result)
-        report_status(f"{result.fault}: the last ticket after {result.last_ticket_s:.1f} s")
+        title = " ".join([result.fault, *result.victims])
+        report_status(f"{title}: the longest wait is {result.longest_wait_s:.1f} s")
 
     warm_up = Rush(min(rush.browsers, _WARM_UP))
     if not (rush.pays or rush.over_s):  # otherwise the provider or the arrivals decide the time

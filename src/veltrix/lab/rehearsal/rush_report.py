@@ -17,10 +17,11 @@ from veltrix.lab.rehearsal.journeys import longest_wait_s
 
 ONE_MACHINE: Final = "one machine"
 _CONTROL: Final = "nothing"
-_HEADINGS: Final = {ONE_MACHINE: "veltrix serve", _CONTROL: "cluster"}
+_HEADINGS: Final = {ONE_MACHINE: "veltrix serve", _CONTROL: "no fault"}
 _COMPARED: Final = {"last_ticket_s": "time", "cpu_ms": "CPU"}
 _LEGEND: Final = (
-    "Each figure is the worst of its runs. PASS: everybody has a ticket and its mail, and all checks hold."
+    "Each figure is the worst of its runs. PASS: however long it took, everybody has a ticket and its mail, "
+    "and no order is lost, doubled or oversold."
 )
 _FIGURES: Final = {
     "browsers": ("browsers", ",.0f"),
@@ -76,7 +77,7 @@ def print_table(results: Sequence[RushResult], console: Console) -> None:
     """Print the worst figures of each fault, the comparison with one machine, and all failures."""
     groups = {result.fault: [run for run in results if run.fault == result.fault] for result in results}
     headings = (Column(_HEADINGS.get(fault, fault.replace("-", " ")), justify="right") for fault in groups)
-    table = Table(Column(no_wrap=True), *headings, box=SIMPLE_HEAD, padding=0, show_edge=False)
+    table = Table(Column(no_wrap=True), *headings, box=SIMPLE_HEAD, padding=(0, 0, 0, 1), show_edge=False)
     table.add_row("runs", *(str(len(runs)) for runs in groups.values()))
     comparisons = []
     for name, (label, number_format) in _FIGURES.items():
