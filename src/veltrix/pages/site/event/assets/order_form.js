@@ -69,6 +69,7 @@ function updateOutlook() {
 
 function takeSeats(latest) {
   if (hasReservation()) return; // the buyer's own seats count as taken
+  if (latest.as_of.offset < seats?.as_of.offset) return; // a cached poll can be older than an order's response
   seats = latest;
   nameButton();
   updateOutlook();
