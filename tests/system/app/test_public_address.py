@@ -52,12 +52,13 @@ async def test_unreachable_address_is_a_warning_that_can_be_turned_off():
 
 
 @pytest.mark.parametrize(
-    ("days_left", "lifetime_days", "is_due"),
-    [(22, 730, False), (20, 90, True), (-1, 90, True), (14, 45, False), (10, 45, True), (2, 6, False)],
+    ("days_left", "lifetime_days", "problems"),
+    [(22, 730, 0), (20, 90, 1), (-1, 90, 2), (14, 45, 0), (10, 45, 1), (2, 6, 0)],
 )
-async def test_certificate_is_due_only_after_its_usual_renewal(proxy, days_left, lifetime_days, is_due):
+async def test_certificate_is_due_only_after_its_usual_renewal(proxy, days_left, lifetime_days, problems):
+    """An expired certificate is due, and its expiry is a second problem."""
     proxy.present(days_left, lifetime_days)
-    assert len(await due_certificates(config_with(proxy.url))) == is_due
+    assert len(await due_certificates(config_with(proxy.url))) == problems
 
 
 async def test_engine_that_has_not_loaded_its_renewed_certificate_is_reported(engine_tools):

@@ -172,9 +172,9 @@ def test_all_deciders_share_one_database(events, expected_s):
 )
 def test_single_machine_delays_mails_up_to_30_seconds_during_a_rush(people, is_cluster, expected_s):
     costs = costs_with_only(page=Cost(0.01), sold_out_page=Cost(0.01))
-    outcome = simulate(
-        Situation(people=people, seats=2), replace(EIGHT_CORES_NO_TLS, is_cluster=is_cluster), costs
-    )
+    # A cluster needs two HTTP processes for the speed of one.
+    setup = replace(EIGHT_CORES_NO_TLS, is_cluster=is_cluster, http_processes=2 if is_cluster else 1)
+    outcome = simulate(Situation(people=people, seats=2), setup, costs)
     assert outcome.mailed_s == pytest.approx(expected_s, abs=1)
 
 
@@ -222,7 +222,7 @@ def test_cluster_pays_for_its_engines_on_the_same_cores_and_in_its_http_processe
 
 def test_more_deciders_help_only_with_several_events():
     costs = costs_with_only(free_order=Cost(decider_s=0.001))
-    cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, deciders=4)
+    cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, cores=100, deciders=4)
     times_s = [
         simulate(Situation(people=12_000, seats=10**6, events=events), cluster, costs).all_answered_s
         for events in (1, 2, 4, 6)
