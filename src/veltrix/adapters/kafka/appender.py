@@ -4,9 +4,9 @@ Each partition has one burst of records in flight. Records appended meanwhile wa
 then go out together. So an idle partition sends a record at once, and the busier the brokers are, the more
 records share a request. A fixed linger would be too long when idle and too short under load.
 
-Each burst also causes a commit, a reply and a publication, which together cost as much CPU as dozens of
-orders. So while appends overlap, a partition pauses after each burst, in proportion to the time that the
-burst took. The appends of a lone client never overlap, and never pause.
+Each burst also causes a commit, a reply and a publication, however small the burst is. So while appends
+overlap, a partition pauses after each burst, in proportion to the time that the burst took. The
+appends of a lone client never overlap, and never pause.
 
 This also distinguishes two kinds of timeout, which librdkafka's Python client does not: a record that still
 waits here was certainly not appended; one that was handed to librdkafka may have been.

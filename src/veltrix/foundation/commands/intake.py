@@ -4,7 +4,7 @@ If 5,000 registrations all started in one iteration of the asyncio event loop (a
 answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
 
 Priorities apply only to requests that have waited less than `limits.INTAKE_WAIT_MAX_S`. Overdue requests
-start at once, so overload slows everybody and starves nobody.
+start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _STEPS_YIELDED_MAX: Final = 12
 This is about twice the number of steps needed to serve the result pages of one step's registrations.
 """
 OVERDUE_PER_STEP: Final = 100
-"""So many overdue requests fill a step with work. More would not start sooner, and would delay responses."""
+"""Bounds the length of a step, because running requests need several steps for each database query."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
 
