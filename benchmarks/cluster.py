@@ -29,7 +29,7 @@ from benchmarks.sales import paid
 from veltrix.adapters.postgres.connections import find_primary
 from veltrix.app.engines import postgres_settings
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
-from veltrix.foundation.planning.model import PROVIDER_LATENCY_S
+from veltrix.features.planning.model import PROVIDER_LATENCY_S
 from veltrix.lab.browsers.command import execute as browse
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.cluster.local import PLAN_FILE, ClusterError, LocalCluster

@@ -25,7 +25,7 @@ from veltrix.adapters.sqlite import SqliteLedger, SqliteNotices
 from veltrix.domain.draws.model import DrawPhase
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.foundation.schemas.draw_proof import DrawProof
+from veltrix.features.events.draw_proof import DrawProof
 from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.lab.browsers.costs import ProcessTree, can_measure, cpu_s_of_request
 from veltrix.lab.load.client import HttpClient, Target

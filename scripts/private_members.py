@@ -17,7 +17,7 @@ _STORAGE = ("domain", "formats/encoding", "foundation/schemas", "adapters", "lab
 """The lab's invariants check what is stored, so they must not depend on the accessors."""
 _SCHEDULING = (
     "features/events",
-    "features/organizers/bulk",
+    "features/rescheduling",
     "features/series",
     "pages/console/setup",
     "pages/console/tickets",

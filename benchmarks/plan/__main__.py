@@ -21,10 +21,10 @@ import psutil
 
 from benchmarks import servers
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
-from veltrix.foundation.planning import inputs
-from veltrix.foundation.planning.model import load_of
-from veltrix.foundation.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, busiest, predict
-from veltrix.foundation.planning.results import Prediction
+from veltrix.features.planning import inputs
+from veltrix.features.planning.model import load_of
+from veltrix.features.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, busiest, predict
+from veltrix.features.planning.results import Prediction
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.browsers.options import DEFAULT_RELOAD_SHARE, BrowserOptions

@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 
 from tests.support.deploy.nginx import nginx
 from tests.support.engines import free_port
-from veltrix.foundation.planning.inputs import Tls
+from veltrix.features.planning.inputs import Tls
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.calibration.handshakes import handshake_costs
 

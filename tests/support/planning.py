@@ -7,7 +7,7 @@ A `Cost` has the CPU seconds spent by the HTTP server (`http_s`), the process th
 from __future__ import annotations
 
 from veltrix import __version__
-from veltrix.foundation.planning.inputs import Calibration, Cost, Costs, Setup
+from veltrix.features.planning.inputs import Calibration, Cost, Costs, Setup
 
 COSTS = Costs(
     page=Cost(http_s=400e-6, decider_s=0.0, generator_s=300e-6, sent_bytes=20_000),

@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from veltrix import __version__
+from veltrix.adapters.microsoft_tokens import MicrosoftTokens
 from veltrix.adapters.outbound.route import Route
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -18,7 +19,6 @@ from veltrix.adapters.spool import Spool, read_saved_mail
 from veltrix.adapters.system import SystemClock
 from veltrix.adapters.wallets.apple import ApplePushes
 from veltrix.adapters.wallets.google import GoogleObjects
-from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.config import Config
 from veltrix.config.model import is_loopback
 from veltrix.domain import limits

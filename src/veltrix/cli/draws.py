@@ -17,7 +17,7 @@ from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
 
 if TYPE_CHECKING:
-    from veltrix.foundation.schemas.draw_proof import DrawProof
+    from veltrix.features.events.draw_proof import DrawProof
     from veltrix.ops.draw_verification import Verification
 
 _WEAKNESSES: Final = {

@@ -1,5 +1,5 @@
-"""What features share: routing, request bodies, the path of a command, records, background jobs,
-spreadsheets, and the prediction of an on-sale's load (`planning`).
+"""What several features share: routing, request bodies, the path of a command, records, background jobs and
+spreadsheets.
 
 Nothing here imports a feature. To call one, declare a `Protocol`, as in `commands/feature_interfaces.py`.
 """

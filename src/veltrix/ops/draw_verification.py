@@ -27,8 +27,8 @@ from veltrix.domain import limits
 from veltrix.domain.draws import protocol
 from veltrix.domain.draws.protocol import EntryOutcome, Seats
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.foundation.schemas.draw_proof import DrawProof
-from veltrix.foundation.schemas.draw_weaknesses import Weakness, late_ms, time_ms, weaknesses_of
+from veltrix.features.events.draw_proof import DrawProof
+from veltrix.features.events.draw_weaknesses import Weakness, late_ms, time_ms, weaknesses_of
 from veltrix.foundation.schemas.registration_requests import parse_instant
 
 _ENTRY: Final = re.compile(r"[0-9a-f]{64}")

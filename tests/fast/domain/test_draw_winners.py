@@ -27,7 +27,7 @@ from veltrix.domain.orders.registration import listed_draw_entries
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.state import PartitionState
 from veltrix.features.events.draw_files import draw_proof
-from veltrix.foundation.schemas.draw_weaknesses import Weakness, weaknesses_of
+from veltrix.features.events.draw_weaknesses import Weakness, weaknesses_of
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, check_winners, closed_entry_lists
 from veltrix.ops.draw_verification import verify

@@ -16,7 +16,7 @@ from tests.support.platform import local_today, running_platform
 from tests.support.processing.keys import erase, vault_audit, wait_for_relay
 from tests.support.registrations.retention import delete_answers
 from veltrix.domain.credentials import Signer
-from veltrix.features.organizers.privacy.key_rotation import KeyRotation
+from veltrix.features.privacy.key_rotation import KeyRotation
 from veltrix.ops.vault_audit import Loss, VaultReport
 
 RETENTION_YEARS = 8

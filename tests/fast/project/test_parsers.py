@@ -39,13 +39,13 @@ EXEMPT = {
     "foundation/schemas/recurrence_input.py": (1, "ISO 8601 in the API"),
     "foundation/schemas/registration_requests.py": (1, "RFC 3339 in the API"),
     "pages/site/tickets/wallet_updates.py": (1, "the serial number of a pass"),
-    "foundation/spreadsheets/answer_cells.py": (
+    "features/imports/parsing/answer_cells.py": (
         1,
         "a phone number that a spreadsheet wrote in scientific notation",
     ),
-    "foundation/spreadsheets/places.py": (1, "separates an exported day from its time"),
-    "foundation/spreadsheets/seat_lists.py": (1, "removes the decimals that a spreadsheet added to a label"),
-    "foundation/spreadsheets/attendance.py": (1, "recognizes a date in a status without reading it"),
+    "features/imports/parsing/places.py": (1, "separates an exported day from its time"),
+    "features/imports/parsing/seat_lists.py": (1, "removes the decimals that a spreadsheet added to a label"),
+    "features/imports/parsing/attendance.py": (1, "recognizes a date in a status without reading it"),
 }
 
 

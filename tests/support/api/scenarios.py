@@ -34,8 +34,8 @@ from tests.support.site.links import link_in
 from tests.support.site.my_tickets import ticket_link_tokens
 from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedKind, derived_id
+from veltrix.features.planning.store import save_calibration
 from veltrix.formats.encoding.encryption import Person
-from veltrix.foundation.planning.store import save_calibration
 from veltrix.ports.notification.notices import Notice, PlannedNotices
 
 BO, CY = ({"contact": order_body(name)["contact"]} for name in ("Bo", "Cy"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from tests.support.planning import CALIBRATION
-from veltrix.foundation.planning.store import save_calibration
+from veltrix.features.planning.store import save_calibration
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
 

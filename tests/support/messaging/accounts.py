@@ -20,10 +20,10 @@ from tests.support.messaging.microsoft import FakeTokenEndpoint, running_token_e
 from tests.support.notification.harness import NoPoster
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.platform import POLL_S, fast_settings
+from veltrix.adapters.microsoft_tokens import MicrosoftTokens
 from veltrix.adapters.outbound.guard import GuardedSockets, HostResolver
 from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.spool import Spool
-from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.services.notification.config import NotificationConfig
 from veltrix.services.notification.mail_routing import MailRouter
 from veltrix.services.notification.service import NotificationService

@@ -11,7 +11,7 @@ from tests.support.clock import within
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import POLL_S, order_body, running_platform
 from veltrix.adapters.memory import MemoryMailbox
-from veltrix.foundation.records.message_barriers import MessageBarrierStore
+from veltrix.features.messaging.message_barriers import MessageBarrierStore
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.services.notification.config import NotificationConfig

@@ -47,8 +47,8 @@ from veltrix.adapters.sqlite import DocumentsFile
 from veltrix.app.engines import ServiceKind
 from veltrix.app.problems.announced import AnnouncedFile
 from veltrix.domain import limits
-from veltrix.foundation.planning.store import save_calibration
-from veltrix.foundation.records.message_barriers import MessageBarrierStore
+from veltrix.features.messaging.message_barriers import MessageBarrierStore
+from veltrix.features.planning.store import save_calibration
 
 SETTINGS = """
 [wallet]

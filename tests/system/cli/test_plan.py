@@ -11,7 +11,7 @@ from tests.support.e2e.running import key_of, person
 from tests.support.planning import CALIBRATION
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile
-from veltrix.foundation.planning.store import save_calibration
+from veltrix.features.planning.store import save_calibration
 from veltrix.lab.calibration.journeys import measure_costs
 from veltrix.lab.calibration.machine import machine_name
 from veltrix.lab.load.platform import LocalPlatform

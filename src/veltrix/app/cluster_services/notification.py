@@ -32,9 +32,9 @@ from veltrix.app.telemetry import (
     watch_bounds,
 )
 from veltrix.features.invoices.attachments import InvoiceAttachments
+from veltrix.features.messaging.mail_account_store import MailAccountStore
+from veltrix.features.messaging.message_barriers import MessageBarrierStore
 from veltrix.foundation.records.brandings import BrandingStore
-from veltrix.foundation.records.mail_accounts import MailAccountStore
-from veltrix.foundation.records.message_barriers import MessageBarrierStore
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.observability.checker import RESOURCE, Checker

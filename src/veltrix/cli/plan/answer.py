@@ -27,8 +27,8 @@ from veltrix.cli.common.output import console, warn
 from veltrix.cli.common.stores import store_exists
 from veltrix.config import Config
 from veltrix.domain.mail.budget import UNLIMITED
-from veltrix.foundation.planning.events import load_arrival_pattern, situation_of
-from veltrix.foundation.planning.inputs import (
+from veltrix.features.planning.events import load_arrival_pattern, situation_of
+from veltrix.features.planning.inputs import (
     CLUSTER_PARTITIONS,
     Arrival,
     Calibration,
@@ -36,9 +36,9 @@ from veltrix.foundation.planning.inputs import (
     Setup,
     Situation,
 )
-from veltrix.foundation.planning.prediction import predict, with_cores
-from veltrix.foundation.planning.results import Prediction
-from veltrix.foundation.planning.store import load_calibration, save_calibration
+from veltrix.features.planning.prediction import predict, with_cores
+from veltrix.features.planning.results import Prediction
+from veltrix.features.planning.store import load_calibration, save_calibration
 from veltrix.lab.calibration.machine import machine_name, measure_fsync_s, read_recovery_times, setup_of
 from veltrix.ops.stores import documents, opened_trace_stores
 from veltrix.ports.queries import EventView, Queries

@@ -16,7 +16,7 @@ import typer
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, platform_config
 from veltrix.domain import limits
-from veltrix.foundation.planning.inputs import Payment, Tls
+from veltrix.features.planning.inputs import Payment, Tls
 
 _DEFAULT_REHEARSAL_DIR: Final = Path("var/cluster")
 

@@ -16,8 +16,8 @@ from rich.table import Table
 from veltrix.cli.common.output import print_json, print_table, print_text
 from veltrix.cli.plan.answer import PlanResult
 from veltrix.domain import limits
-from veltrix.foundation.planning.inputs import DrawState, Situation
-from veltrix.foundation.planning.results import (
+from veltrix.features.planning.inputs import DrawState, Situation
+from veltrix.features.planning.results import (
     Change,
     ChangeKind,
     Failure,

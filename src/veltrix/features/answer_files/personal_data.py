@@ -7,9 +7,9 @@ guest in. The answer to a file question is the upload's token, and the fields na
 from __future__ import annotations
 
 from veltrix.domain import limits
-from veltrix.features.organizers.privacy.data_subject import DataSubject
-from veltrix.features.organizers.privacy.export_schemas import KeptFile, PersonExport
-from veltrix.features.organizers.privacy.stores import PersonalDataStore
+from veltrix.features.privacy.data_subject import DataSubject
+from veltrix.features.privacy.export_schemas import KeptFile, PersonExport
+from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.formats.encoding.file_answers import file_name, shown_answer
 from veltrix.formats.encoding.requested_files import files_by_id
 from veltrix.foundation.records.answer_files import AnswerFileStore

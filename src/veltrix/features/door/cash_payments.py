@@ -29,8 +29,8 @@ from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.commands import DoorCommands
 from veltrix.features.door.sales import offered_sources
 from veltrix.features.events.operations import load_own_event
+from veltrix.features.registrations.booked_occurrences import total_amount_due, total_reversible_cash
 from veltrix.features.series.bookings.booking_actions import BookingActions, SharedPayment
-from veltrix.foundation.commands.booked_occurrences import total_amount_due, total_reversible_cash
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.submitter import CommandSubmitter, fingerprint_content

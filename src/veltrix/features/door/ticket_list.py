@@ -27,14 +27,14 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.statement import statement_of
-from veltrix.features.registrations.live.fact_position import RecentFactsCache
-from veltrix.formats.encoding.encryption import PersonalData
-from veltrix.formats.encoding.requested_files import unanswered_by_ticket
-from veltrix.foundation.commands.booked_occurrences import (
+from veltrix.features.registrations.booked_occurrences import (
     BookingLookup,
     total_amount_due,
     total_reversible_cash,
 )
+from veltrix.features.registrations.live.fact_position import RecentFactsCache
+from veltrix.formats.encoding.encryption import PersonalData
+from veltrix.formats.encoding.requested_files import unanswered_by_ticket
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.schemas.personal_data import decrypt_registrations

@@ -21,9 +21,9 @@ from veltrix.domain.draws.files import list_header, list_lines, result_lines
 from veltrix.domain.draws.model import Entry
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.features.events.draw_proof import DrawProof
 from veltrix.formats.encoding.wire import rfc3339
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.schemas.draw_proof import DrawProof
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import EVENTS, BodySchema, Operation
 from veltrix.foundation.web.problems import Problem

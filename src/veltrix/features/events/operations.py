@@ -43,6 +43,7 @@ from veltrix.domain.validation.event import (
     check_sold_days,
     check_spec,
 )
+from veltrix.features.events.plausibility import check_plausible
 from veltrix.features.events.visible_events import visible_events
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.formats.formatting.name_matching import fold_name
@@ -61,7 +62,6 @@ from veltrix.foundation.schemas.events import (
     event_out,
     seats_out,
 )
-from veltrix.foundation.schemas.plausibility import check_plausible
 from veltrix.foundation.schemas.slots import SlotList, SlotLists
 from veltrix.foundation.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.foundation.web.authentication import has_scope

@@ -17,11 +17,11 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.identifiers import REGISTRATION
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
+from veltrix.features.registrations.imported_metadata import ORDER_KEY
 from veltrix.formats.formatting.name_matching import name_key
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
-from veltrix.foundation.spreadsheets.reader_protocol import ORDER_KEY
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Filter

@@ -22,21 +22,19 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.registration import Arrangement
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.slots.timetable import event_slots
+from veltrix.features.imports.parsing.list_reader import inspect_import_file, read_import_file
+from veltrix.features.imports.parsing.reader_protocol import (
+    ImportQuestion,
+    ParsedRow,
+    ReadOptions,
+    ResultHeader,
+)
+from veltrix.features.imports.parsing.seating_plans import FilePlan, read_seating_plan
 from veltrix.features.registrations.readable_rows import place_columns
 from veltrix.formats.texts import CONSOLE_LANGUAGES
 from veltrix.foundation.schemas.countries import country_names, frozen_country_name
 from veltrix.foundation.schemas.registration_requests import RegisterBody
-from veltrix.foundation.spreadsheets.list_reader import inspect_import_file, read_import_file
-from veltrix.foundation.spreadsheets.reader_protocol import (
-    FileOverview,
-    FileReport,
-    ImportQuestion,
-    ParsedRow,
-    ReaderFault,
-    ReadOptions,
-    ResultHeader,
-)
-from veltrix.foundation.spreadsheets.seating_plans import FilePlan, read_seating_plan
+from veltrix.foundation.spreadsheets.file_overview import FileOverview, FileReport, ReaderFault
 from veltrix.foundation.spreadsheets.workbook_reader import is_workbook
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import decode_body

@@ -23,6 +23,8 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, QuestionKind
 from veltrix.domain.orders.registration import Arrangement, RegistrationStatus
+from veltrix.features.bulk.job_operations import JobOut, job_created
+from veltrix.features.bulk.job_reports import ItemResult, JobReports, ListedPerson, ReportProgress
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.imports.file_reader import (
     ImportList,
@@ -32,10 +34,9 @@ from veltrix.features.imports.file_reader import (
     read_spreadsheet,
 )
 from veltrix.features.imports.operations import IMPORT_MEDIA_TYPES, IMPORT_ROUTE, NDJSON
+from veltrix.features.imports.parsing.column_mapping import present_fields
 from veltrix.features.imports.report import RowReport
 from veltrix.features.imports.run import Importer, ImportOptions, ImportSpec
-from veltrix.features.organizers.bulk.job_operations import JobOut, job_created
-from veltrix.features.organizers.bulk.job_reports import ItemResult, JobReports, ListedPerson, ReportProgress
 from veltrix.formats.formatting.date_parsing import DayMonth
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.settings import LiveSettings
@@ -46,8 +47,7 @@ from veltrix.foundation.jobs.files import StoredFile, TemporaryFiles, event_file
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.foundation.jobs.steps import NextStep, Step
 from veltrix.foundation.records.store import RecordStore
-from veltrix.foundation.spreadsheets.column_mapping import present_fields
-from veltrix.foundation.spreadsheets.reader_protocol import ChosenStatus, FileOverview, SeenColumn
+from veltrix.foundation.spreadsheets.file_overview import ChosenStatus, FileOverview, SeenColumn
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.foundation.web.problems import TYPE_PREFIX, FieldFault, Problem, invalid_body

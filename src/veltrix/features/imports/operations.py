@@ -20,13 +20,13 @@ from veltrix.features.imports.file_reader import (
     read_ndjson,
     read_spreadsheet,
 )
+from veltrix.features.imports.parsing.reader_protocol import Guess
 from veltrix.features.imports.report import RowReport
 from veltrix.features.imports.run import Importer, ImportOptions, ImportSpec
 from veltrix.formats.formatting.date_parsing import DayMonth
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter
-from veltrix.foundation.spreadsheets.reader_protocol import Guess
 from veltrix.foundation.spreadsheets.xlsx_export import XLSX
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.meters import Meters

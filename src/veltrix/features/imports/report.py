@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.features.organizers.bulk.job_reports import ListedPerson
-from veltrix.foundation.spreadsheets.reader_protocol import FileReport
+from veltrix.features.bulk.job_reports import ListedPerson
+from veltrix.foundation.spreadsheets.file_overview import FileReport
 from veltrix.foundation.web.problems import DecisionRef, Explained, FieldFault, Problem, translate_faults
 
 

@@ -29,9 +29,12 @@ from veltrix.domain.orders.registration import Arrangement, Registration, Regist
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
+from veltrix.features.bulk.job_reports import ListedPerson, ListedTicket
 from veltrix.features.imports.dry_run import DryRun
 from veltrix.features.imports.duplicates import DuplicateFinder, RowIdentity
 from veltrix.features.imports.file_reader import ImportList, ImportRow
+from veltrix.features.imports.parsing.layouts import OWN_PRODUCT
+from veltrix.features.imports.parsing.reader_protocol import Guess
 from veltrix.features.imports.report import (
     ImportSummary,
     RowReport,
@@ -40,7 +43,7 @@ from veltrix.features.imports.report import (
     problem_report,
 )
 from veltrix.features.imports.seat_planner import SeatPlanner
-from veltrix.features.organizers.bulk.job_reports import ListedPerson, ListedTicket
+from veltrix.features.registrations.imported_metadata import AMOUNT_KEY, ORDER_KEY
 from veltrix.features.registrations.register import RegisterHandler, validate_registration
 from veltrix.formats.formatting.name_matching import name_key
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
@@ -53,8 +56,6 @@ from veltrix.foundation.records.locks import HeldLock, Locks
 from veltrix.foundation.schemas.group_tickets import with_whole_groups
 from veltrix.foundation.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.foundation.schemas.registration_responses import arrival_text, decision_ref
-from veltrix.foundation.spreadsheets.layouts import OWN_PRODUCT
-from veltrix.foundation.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, Guess
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.problem_codes import problem_text
 from veltrix.foundation.web.problems import FieldFault, Problem

@@ -17,15 +17,15 @@ from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
 from veltrix.domain.seats.writing import write_hall
 from veltrix.features.imports.file_reader import read_plan_file
+from veltrix.features.imports.parsing.seat_lists import FileRow
+from veltrix.features.imports.parsing.seat_order import FileSeat
+from veltrix.features.imports.parsing.seat_words import SEAT_FIELDS, WHEELCHAIR
 from veltrix.formats.formatting.name_matching import fold_with_umlauts
 from veltrix.formats.formatting.transliteration import transliterate
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.spreadsheets.cells import column_letters
-from veltrix.foundation.spreadsheets.reader_protocol import SeenColumn
-from veltrix.foundation.spreadsheets.seat_lists import FileRow
-from veltrix.foundation.spreadsheets.seat_order import FileSeat
-from veltrix.foundation.spreadsheets.seat_words import SEAT_FIELDS, WHEELCHAIR
+from veltrix.foundation.spreadsheets.file_overview import SeenColumn
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Idempotency, Operation, QueryParam
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest

@@ -14,9 +14,9 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain.commands import AddTicket
 from veltrix.domain.outcomes import Refusal
+from veltrix.features.invitations.links import InvitationLinks
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations, change_operation, check_access_code
-from veltrix.features.registrations.invitation_links import InvitationLinks
 from veltrix.foundation.schemas.registration_responses import Changed
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.problems import Problem

@@ -12,15 +12,16 @@ from itertools import compress, islice, pairwise
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.features.imports.parsing.column_mapping import HeadingMatcher, guess_fields
+from veltrix.features.imports.parsing.layouts import layout_key
+from veltrix.features.imports.parsing.reader_protocol import ReadOptions
+from veltrix.features.imports.parsing.registration_rows import addresses_in, full_name, last_names_first
 from veltrix.features.invitations.display_names import display_name, is_name, occurs_in
 from veltrix.features.invitations.recipient_lines import PastedPerson, read_line, with_adjacent_name
 from veltrix.features.invitations.schemas import LeftOutReason
 from veltrix.formats.formatting.email_addresses import same_email
-from veltrix.foundation.spreadsheets.column_mapping import HeadingMatcher, guess_fields
 from veltrix.foundation.spreadsheets.csv_reader import read_delimited
-from veltrix.foundation.spreadsheets.layouts import layout_key
-from veltrix.foundation.spreadsheets.reader_protocol import ReadOptions, UnreadableFile
-from veltrix.foundation.spreadsheets.registration_rows import addresses_in, full_name, last_names_first
+from veltrix.foundation.spreadsheets.file_overview import UnreadableFile
 
 # Maps Unicode variants of @, separators, spaces and line breaks to ASCII, and drops byte order marks.
 _TO_ASCII: Final = str.maketrans(

@@ -20,10 +20,10 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.invitations.schemas import InvitationAnswer, InvitationDelivery
+from veltrix.features.invitations.store import Block, Invitation, InvitationStore
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
-from veltrix.foundation.records.invitations import Block, Invitation, InvitationStore
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.people_search import GuestList, PeopleSearch

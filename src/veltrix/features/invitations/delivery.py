@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.features.invitations.schemas import InvitationDelivery
-from veltrix.foundation.records.invitations import Invitation
+from veltrix.features.invitations.store import Invitation
 from veltrix.ports.notification.admin_actions import direct_mail_id
 from veltrix.ports.notification.notices import EMAIL, FAILED, UNSENT, Deliveries, NoticeFilter, NoticeStatus
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.invitations.answers import InvitationAnswers
 from veltrix.features.invitations.schemas import OwnInvitation
-from veltrix.foundation.records.invitations import companions_allowed
+from veltrix.features.invitations.store import companions_allowed
 from veltrix.foundation.schemas.events import event_out
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.links import Links

@@ -23,8 +23,8 @@ from veltrix.features.invitations.schemas import (
     InvitationOut,
     InvitationPage,
 )
+from veltrix.features.invitations.store import Invitation, InvitationStore
 from veltrix.formats.formatting.name_matching import matches_search
-from veltrix.foundation.records.invitations import Invitation, InvitationStore
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.spreadsheets.csv_writer import csv_line
 from veltrix.foundation.web.authentication import has_scope

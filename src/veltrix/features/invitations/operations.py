@@ -7,6 +7,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
+from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.invitations.answers import InvitationAnswers
 from veltrix.features.invitations.lists import count_invitations
@@ -15,13 +16,12 @@ from veltrix.features.invitations.recipients import RecipientSelector
 from veltrix.features.invitations.reviews import InvitationReviews
 from veltrix.features.invitations.schemas import InvitationPreview, InvitationsIn
 from veltrix.features.invitations.sending import InvitationSender, SendingParams, closed_reason
-from veltrix.features.organizers.bulk.job_operations import JobOut, job_created
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.formats.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import Job, JobRunner
-from veltrix.foundation.records.invitations import InvitationStore
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.web.operations import INVITATIONS, Idempotency, Operation

@@ -8,12 +8,12 @@ can register with any address.
 from __future__ import annotations
 
 from veltrix.features.invitations.removal import InvitationRemoval
-from veltrix.features.organizers.privacy.data_subject import DataSubject
-from veltrix.features.organizers.privacy.export_schemas import KeptEvent, KeptInvitation, PersonExport
-from veltrix.features.organizers.privacy.stores import PersonalDataStore
+from veltrix.features.invitations.store import KIND, InvitationStore
+from veltrix.features.privacy.data_subject import DataSubject
+from veltrix.features.privacy.export_schemas import KeptEvent, KeptInvitation, PersonExport
+from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.records.invitations import KIND, InvitationStore
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 
 

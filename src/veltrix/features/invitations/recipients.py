@@ -21,6 +21,7 @@ from veltrix.domain.mail.spec import INVITATIONS
 from veltrix.features.invitations.address_lists import read_people
 from veltrix.features.invitations.answers import InvitationAnswers
 from veltrix.features.invitations.schemas import InvitationsIn, Invitee, LeftOut, LeftOutReason
+from veltrix.features.invitations.store import Invitation, InvitationStore
 from veltrix.features.messaging.past_attendees import PastAttendees
 from veltrix.features.messaging.suppressions import suppressed_categories
 from veltrix.formats.encoding.encryption import AddressHashes
@@ -30,11 +31,10 @@ from veltrix.formats.formatting.email_addresses import (
     cleaned_email,
     mailbox_of,
 )
+from veltrix.formats.formatting.email_typos import suggest_email_correction
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.records.invitations import Invitation, InvitationStore
-from veltrix.foundation.schemas.email_typos import suggest_email_correction
 from veltrix.foundation.web.problems import FieldFault, invalid_body
 from veltrix.ports.access import ApiKey
 from veltrix.ports.registration import NotificationPorts

@@ -13,9 +13,9 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.foundation.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
 from veltrix.foundation.jobs.steps import NextStep, Step
-from veltrix.foundation.records.invitations import InvitationStore
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts

@@ -19,13 +19,13 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.features.invitations.answers import InvitationAnswers, answer_of, registration_of
 from veltrix.features.invitations.schemas import InvitationAnswer
 from veltrix.features.invitations.sending import SendingParams, SendingProgress
+from veltrix.features.invitations.store import Block, InvitationStore, Review
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
 from veltrix.formats.encoding.public_facts import public_registration
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.foundation.jobs.runner import JobKind, JobRunner
 from veltrix.foundation.jobs.stalls import DOCUMENT_KINDS, WorkKind
-from veltrix.foundation.records.invitations import Block, InvitationStore, Review
 from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.web.links import Links

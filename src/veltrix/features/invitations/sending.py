@@ -23,6 +23,13 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.features.invitations.answers import InvitationAnswers, may_remind
 from veltrix.features.invitations.delivery import deliveries_of
 from veltrix.features.invitations.quota import InvitationQuota
+from veltrix.features.invitations.store import (
+    Block,
+    Invitation,
+    InvitationStore,
+    companions_allowed,
+    first_of_next_block,
+)
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.messaging.mail_backlog import MailBacklog
@@ -36,13 +43,6 @@ from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.runner import JobContext, JobKind
 from veltrix.foundation.jobs.steps import At, NextStep, Step
-from veltrix.foundation.records.invitations import (
-    Block,
-    Invitation,
-    InvitationStore,
-    companions_allowed,
-    first_of_next_block,
-)
 from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.foundation.web.links import Links
 from veltrix.ports.notification.admin_actions import AdminAction

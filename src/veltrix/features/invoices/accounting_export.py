@@ -20,13 +20,13 @@ from msgspec import UNSET, Meta
 
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import Invoice
+from veltrix.features.bulk.job_operations import AccountingProgress, JobOut, job_created
 from veltrix.features.invoices.accounting_reader import BooksReader
 from veltrix.features.invoices.accounting_workbook import sheets_of
 from veltrix.features.invoices.layout import render_input_of
 from veltrix.features.invoices.monthly_report import ReportDocument
 from veltrix.features.invoices.operations import InvoiceOperations
 from veltrix.features.invoices.pdf import InvoiceRenderInput, render_pdfs
-from veltrix.features.organizers.bulk.job_operations import AccountingProgress, JobOut, job_created
 from veltrix.features.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.formats.formatting.formats import language_of
 from veltrix.foundation.jobs.files import ANY_EVENT, ArchiveBuffer, TemporaryFiles

@@ -35,6 +35,7 @@ from veltrix.features.invoices.provider_balance import ProviderBalance
 from veltrix.features.invoices.reconciler import InvoiceReconciler
 from veltrix.features.journal.closed_months import ClosedMonths, Closing, ClosingStore
 from veltrix.features.journal.journal import Journal
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.online.books.statements import ProviderStatements
 from veltrix.features.payments.online.unaccounted import BookEntry, Unaccounted, UnaccountedStore
 from veltrix.features.payments.operations import is_imported_reference
@@ -42,7 +43,6 @@ from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.formats.formatting.formats import local_day
 from veltrix.foundation.commands.buyers import find_buyer
 from veltrix.foundation.jobs.runner import Throttle
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.ports.registration import Ports
 

@@ -23,7 +23,7 @@ from veltrix.domain.money.invoicing import line_nets, rate_sums
 from veltrix.domain.orders.registration import Invoice
 from veltrix.features.invoices.content import InvoiceParty, InvoiceTexts, Profile, owed_minor, title_of
 from veltrix.features.invoices.profiles import siren_of
-from veltrix.foundation.schemas.vat_ids import international_vat_id
+from veltrix.formats.formatting.vat_ids import international_vat_id
 
 _EN_16931: Final = "urn:cen.eu:en16931:2017"
 _XRECHNUNG: Final = f"{_EN_16931}#compliant#urn:xeinkauf.de:kosit:xrechnung_3.0"

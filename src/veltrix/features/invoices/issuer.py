@@ -21,11 +21,11 @@ from veltrix.features.invoices.content import InvoiceParty, Profile
 from veltrix.features.invoices.profiles import missing_for
 from veltrix.formats.formatting.phone_numbers import parse_phone_number
 from veltrix.formats.formatting.postal_addresses import PostalAddress, normalize_postcode
+from veltrix.formats.formatting.vat_ids import parse_tax_number, parse_vat_id
 from veltrix.foundation.records.brandings import INVOICE_DETAILS, INVOICE_DETAILS_ID, BrandingStore
 from veltrix.foundation.records.cache import RecordCache
 from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.schemas.registration_requests import CountryCode, Line, check_postal_address
-from veltrix.foundation.schemas.vat_ids import parse_tax_number, parse_vat_id
 from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.access import Scope

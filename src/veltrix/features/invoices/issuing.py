@@ -55,12 +55,14 @@ from veltrix.features.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.features.invoices.profiles import choose_profile, siren_of
 from veltrix.features.invoices.reconciler import InvoiceReconciler
 from veltrix.features.invoices.retention import InvoiceKeyRetention
-from veltrix.features.organizers.privacy.export_schemas import PersonInvoice
+from veltrix.features.privacy.export_schemas import PersonInvoice
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.formats.encoding.encryption import NONCE_BYTES, Person, encrypt_content
 from veltrix.formats.formatting.email_addresses import same_email
 from veltrix.formats.formatting.formats import amount, language_of, local_day, written_languages
+from veltrix.formats.formatting.leitweg_ids import parse_leitweg_id
 from veltrix.formats.formatting.postal_addresses import normalize_postcode
+from veltrix.formats.formatting.vat_ids import parse_national_number, parse_vat_id
 from veltrix.formats.texts import STANDARD_LANGUAGES
 from veltrix.foundation.commands.buyers import find_buyer
 from veltrix.foundation.commands.event_cache import CachedEvent
@@ -68,11 +70,9 @@ from veltrix.foundation.commands.feature_interfaces import OnlineSales
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.records.brandings import BrandingStore
-from veltrix.foundation.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.foundation.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import Buyer, RegisterBody, check_buyer
 from veltrix.foundation.schemas.registration_responses import attendee_out
-from veltrix.foundation.schemas.vat_ids import parse_national_number, parse_vat_id
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.access import ApiKey
 from veltrix.ports.registration import Ports

@@ -35,11 +35,11 @@ from veltrix.domain.accounts.journal import (
 from veltrix.domain.events.event import Event, Text
 from veltrix.domain.money.invoicing import rate_sums, tax_in
 from veltrix.domain.orders.registration import INVOICE_DATE_OFFSET, Invoice
+from veltrix.features.bulk.job_operations import OpenInvoice, TaxSum
 from veltrix.features.invoices.accounting_payments import REFUND_KINDS, CashEntry, FactPosition
 from veltrix.features.invoices.content import InvoiceTexts, gift_minor, lacks_address, owed_minor
 from veltrix.features.invoices.uninvoiced_sales import Sale, SalesAccumulator
 from veltrix.features.journal.closed_months import ClosedMonths, Closing
-from veltrix.features.organizers.bulk.job_operations import OpenInvoice, TaxSum
 from veltrix.ports.journal import JournalRow
 
 

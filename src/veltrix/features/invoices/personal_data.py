@@ -12,9 +12,9 @@ from msgspec import UNSET
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.rules.billing import invoices_of, order_awaiting_invoice
 from veltrix.features.invoices.issuing import InvoiceService
-from veltrix.features.organizers.privacy.data_subject import DataSubject
-from veltrix.features.organizers.privacy.export_schemas import PersonExport
-from veltrix.features.organizers.privacy.stores import PersonalDataStore
+from veltrix.features.privacy.data_subject import DataSubject
+from veltrix.features.privacy.export_schemas import PersonExport
+from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.registration_responses import Erased, KeptInvoice
 

@@ -13,11 +13,11 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.features.invoices.content import invoice_request_deadline_ms
+from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.due_work import Retries
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.jobs.system_commands import SystemCommands
-from veltrix.foundation.jobs.update_repairs import UpdateRepair
 from veltrix.foundation.records.fact_reader import Throttle
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.paging import fact_pages, registration_pages

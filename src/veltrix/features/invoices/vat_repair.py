@@ -21,12 +21,12 @@ from veltrix.domain.money.lost_vat_survey import VatSurvey
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.invoices.bills import orders_of
 from veltrix.features.invoices.reconciler import InvoiceReconciler
+from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.features.invoices.wrong_invoices import WrongInvoices
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.due_work import Retries
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.jobs.system_commands import SystemCommands
-from veltrix.foundation.jobs.update_repairs import UpdateRepair
 from veltrix.foundation.records.batches import small_batches
 from veltrix.foundation.records.fact_reader import Throttle
 from veltrix.foundation.records.store import RecordStore

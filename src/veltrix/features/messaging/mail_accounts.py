@@ -25,11 +25,11 @@ from veltrix.features.messaging.mail_account_schemas import (
     account_out,
     parse_account,
 )
+from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.messaging.unsent_mails import UnsentMails
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.records.mail_accounts import MailAccountStore
 from veltrix.foundation.schemas.registration_requests import check_email
 from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body

@@ -11,7 +11,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import MailBudget
-from veltrix.foundation.records.mail_accounts import MailAccountStore
+from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.ports.notification.notices import EMAIL, OVER_BUDGET, account_target
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock

@@ -12,9 +12,9 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
+from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.cache import FallbackCache
-from veltrix.foundation.records.mail_accounts import MailAccountStore
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.notification.notices import EMAIL, SPOOL, TRANSPORT, account_target

@@ -5,7 +5,7 @@ example, action 7 stores the encrypted text, and `Message.number` becomes 7. Act
 to these 20 people", action 9 names the next 40, and so on. Each batch waits until the previous one has left.
 
 The event's later announcements and messages wait for the message's barrier
-(`foundation/records/message_barriers.py`). Once the event has changed, the job therefore queues the remaining
+(`features/messaging/message_barriers.py`). Once the event has changed, the job therefore queues the remaining
 batches without waiting for the mails.
 
 A step may be repeated after a crash. Nobody gets a second mail, because the notification service keeps only
@@ -28,7 +28,9 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.events.times import known_or
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import Addressee, all_addressees
+from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.mail_backlog import MailBacklog
+from veltrix.features.messaging.message_barriers import Barrier, MessageBarrierStore
 from veltrix.features.messaging.message_schemas import (
     Message,
     MessageStatus,
@@ -46,8 +48,6 @@ from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.submitter import RandomBytes
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner, JobStatus
 from veltrix.foundation.jobs.steps import At, NextStep, Step
-from veltrix.foundation.records.mail_accounts import MailAccountStore
-from veltrix.foundation.records.message_barriers import Barrier, MessageBarrierStore
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.problems import Problem

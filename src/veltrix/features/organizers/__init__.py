@@ -1,1 +1,2 @@
-"""The back office: API keys, branding, images, short links, the audit log, bulk actions and privacy."""
+"""What an organizer sets up beside its events: API keys, branding, legal texts, images, presentations,
+websites, short links and drafts. Also its audit log, and its confirmations after a restore."""

@@ -22,11 +22,11 @@ from veltrix.domain.languages import canonical_tag
 from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER
 from veltrix.features.organizers.aliases import AliasChoice
 from veltrix.features.organizers.images import ImageOperations
+from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS, legal_path
 from veltrix.formats.formatting.codes import parse_colour
 from veltrix.formats.texts import LANGUAGES
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.brandings import BrandingStore, StoredBranding, image_path
-from veltrix.foundation.records.legal_texts import LEGAL_TEXTS, legal_path
 from veltrix.foundation.schemas.registration_requests import Locale, check_email, check_line
 from veltrix.foundation.web.authentication import has_scope
 from veltrix.foundation.web.authorization import Audience

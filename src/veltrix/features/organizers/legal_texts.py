@@ -11,11 +11,11 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Since
 from veltrix.features.organizers.branding import WebAddress, is_web_address
+from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS, LegalTextStore, legal_path
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.brandings import BrandingStore
-from veltrix.foundation.records.legal_texts import LEGAL_TEXTS, LegalTextStore, legal_path
 from veltrix.foundation.web.operations import WEBSITE, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.access import Scope

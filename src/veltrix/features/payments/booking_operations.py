@@ -27,12 +27,12 @@ from veltrix.features.payments.operations import (
 )
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
-from veltrix.features.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
-from veltrix.foundation.commands.booked_occurrences import (
+from veltrix.features.registrations.booked_occurrences import (
     BookedOccurrence,
     booking_statement,
     is_active_or_unsettled,
 )
+from veltrix.features.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.schemas.event_times import LocalStart
 from veltrix.foundation.schemas.payment_methods import TextOut, text_out

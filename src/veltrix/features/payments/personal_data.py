@@ -18,21 +18,25 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource, ReceivedPayment, Refund, RefundStatus
 from veltrix.domain.statement import statement_of
-from veltrix.features.organizers.privacy.data_subject import DataSubject, SubjectEventData
-from veltrix.features.organizers.privacy.export_schemas import (
+from veltrix.features.payments.bank.refund_account_store import (
+    BankAccount,
+    EncryptedAccount,
+    RefundAccountStore,
+)
+from veltrix.features.payments.bank.refund_file_records import RefundFileStore
+from veltrix.features.payments.bank.unmatched_payments import UnmatchedPayment, UnmatchedPaymentStore
+from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedStore
+from veltrix.features.payments.operations import is_imported_reference
+from veltrix.features.privacy.data_subject import DataSubject, SubjectEventData
+from veltrix.features.privacy.export_schemas import (
     AccountOrigin,
     KeptBankAccount,
     KeptPayment,
     KeptUnmatchedPayment,
     PersonExport,
 )
-from veltrix.features.organizers.privacy.stores import PersonalDataStore
-from veltrix.features.payments.bank.refund_file_records import RefundFileStore
-from veltrix.features.payments.bank.unmatched_payments import UnmatchedPayment, UnmatchedPaymentStore
-from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedStore
-from veltrix.features.payments.operations import is_imported_reference
+from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.formats.formatting.email_addresses import same_email
-from veltrix.foundation.records.refund_accounts import BankAccount, EncryptedAccount, RefundAccountStore
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.registration_responses import Erased, KeptReference, format_timestamp
 from veltrix.ports.payment_books import KnownPayment

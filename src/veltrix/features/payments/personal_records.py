@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.domain.credentials import Signer
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.refund_file_records import RefundFileStore
 from veltrix.features.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.foundation.records.personal import PersonalRecords
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.ports.documents import Documents
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Entropy

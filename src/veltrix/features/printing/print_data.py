@@ -17,7 +17,8 @@ from veltrix.domain.colours import contrast
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, Question
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
-from veltrix.features.organizers.bulk.actions import read_registrations
+from veltrix.features.bulk.actions import read_registrations
+from veltrix.features.registrations.answer_labels import format_answer, labels_for_answers
 from veltrix.features.registrations.rows import RegistrationRows, SeatRow
 from veltrix.features.registrations.selections import (
     SELECTION_PARAM_NAMES,
@@ -32,7 +33,6 @@ from veltrix.formats.formatting.slot_labels import short_addon_label, ticket_kin
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.jobs.runner import Throttle
-from veltrix.foundation.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.foundation.web.problems import invalid_query
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter, Queries

@@ -44,11 +44,11 @@ from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.domain.rules_versions import Since
 from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.requested_files import missing_answers
 from veltrix.formats.formatting.email_addresses import canonical_email, cleaned_email
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
 from veltrix.foundation.commands.buyers import previous_holders
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import EventCache

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import Registration
+from veltrix.features.registrations.scan import scan_registrations
 from veltrix.formats.encoding.encryption import PersonalData
 from veltrix.formats.formatting.email_addresses import stored_email_forms
-from veltrix.foundation.commands.registration_scan import scan_registrations
 from veltrix.foundation.records.batches import small_batches
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.ports.queries import Filter, Queries

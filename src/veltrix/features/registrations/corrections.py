@@ -29,13 +29,13 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.features.registrations.consents import record_permissions
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Attendee, Person, PersonalData
 from veltrix.formats.encoding.requested_files import requested_files
 from veltrix.formats.formatting.email_addresses import canonical_email, cleaned_email, mailbox_of, same_email
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.foundation.records.answer_files import AnswerFileStore

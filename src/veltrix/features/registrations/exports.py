@@ -17,8 +17,10 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.features.events.operations import load_own_event
+from veltrix.features.registrations.exported_columns import COLUMNS, ColumnGroup, ExportColumn
 from veltrix.features.registrations.readable_rows import ReadableRows, place_cell, place_columns
 from veltrix.features.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
+from veltrix.features.registrations.scan import scan_registrations
 from veltrix.features.registrations.selections import (
     FILTER_PARAMS,
     SEARCH_PARAMS,
@@ -27,14 +29,12 @@ from veltrix.features.registrations.selections import (
 )
 from veltrix.formats.formatting.formats import language_of
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
-from veltrix.foundation.commands.registration_scan import scan_registrations
 from veltrix.foundation.schemas.registration_responses import (
     RegistrationOut,
 )
 from veltrix.foundation.spreadsheets import xlsx_export
 from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.csv_writer import csv_line
-from veltrix.foundation.spreadsheets.exported_columns import COLUMNS, ColumnGroup, ExportColumn
 from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam

@@ -61,9 +61,9 @@ from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.statement import recorded_amounts
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.formats.encoding.wire import WireError, decode_command
+from veltrix.foundation.commands.feature_interfaces import OtherRefundAccount, RefundAccounts
 from veltrix.foundation.records.audit_log import CHECK_IN, UNDO_CHECK_IN, AuditLog, AuditLogRecord
 from veltrix.foundation.records.notes import NoteChange, NoteStore
-from veltrix.foundation.records.refund_accounts import EnteredAccount, RefundAccountStore
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.operations import ORGANIZER, REGISTRATION_READ_ERRORS, Operation
@@ -195,7 +195,7 @@ class HistoryOperations:
         log: Log,
         queries: Queries,
         notes: NoteStore,
-        refund_accounts: RefundAccountStore,
+        refund_accounts: RefundAccounts,
         audit_log: AuditLog,
         deliveries: Deliveries,
     ) -> None:
@@ -229,7 +229,7 @@ class HistoryOperations:
             organizer, limits.HISTORY_MAX_ROWS, about=registration.id
         )
         notes = await self._notes.changes(organizer, registration.id)
-        refund_accounts = await self._refund_accounts.history(organizer, registration)
+        refund_accounts = await self._refund_accounts.other_accounts(organizer, registration)
         # The sort is stable: entries with the same timestamp must already be in order, the newest first.
         timeline = [
             *reversed(
@@ -245,7 +245,7 @@ class HistoryOperations:
                 if not _is_hidden_notice(delivery, registration, event)
             ),
             *(_note_entry(note) for note in notes if not note.erased),
-            *(_account_entry(at_ms, entered) for at_ms, entered in refund_accounts if entered.paid_from),
+            *map(_account_entry, refund_accounts),
         ]
         timeline.sort(key=lambda timed: timed[0], reverse=True)
         history = History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
@@ -448,15 +448,15 @@ def _mail_entry(delivery: Delivery) -> tuple[int, HistoryEntry]:
     return notice.created_ms, entry
 
 
-def _account_entry(at_ms: int, entered: EnteredAccount) -> tuple[int, HistoryEntry]:
+def _account_entry(account: OtherRefundAccount) -> tuple[int, HistoryEntry]:
     entry = HistoryEntry(
-        time=format_timestamp(at_ms),
+        time=format_timestamp(account.entered_ms),
         kind=OTHER_REFUND_ACCOUNT,
-        by=(Actor.ORGANIZER if entered.by_organizer else Actor.REGISTRANT).value,
-        iban=entered.account.iban,
-        paid_from=list(entered.paid_from),
+        by=(Actor.ORGANIZER if account.by_organizer else Actor.REGISTRANT).value,
+        iban=account.iban,
+        paid_from=list(account.paid_from),
     )
-    return at_ms, entry
+    return account.entered_ms, entry
 
 
 def _note_entry(change: NoteChange) -> tuple[int, HistoryEntry]:

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 from veltrix.domain.commands import Actor
 from veltrix.domain.orders.registration import Arrangement, Source
+from veltrix.features.registrations.imported_metadata import AMOUNT_KEY, ORDER_KEY
 from veltrix.formats.encoding.encryption import Person
 from veltrix.foundation.schemas.registration_requests import escape_pointer
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
-from veltrix.foundation.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY
 from veltrix.foundation.web.problems import FieldFault
 
 

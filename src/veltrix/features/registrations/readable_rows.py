@@ -13,6 +13,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from veltrix.domain.events.event import Day, EventSpec, Question, QuestionKind, QuestionScope
+from veltrix.features.registrations.answer_labels import format_answer, labels_for_answers
 from veltrix.features.registrations.metadata import exported_metadata
 from veltrix.formats.formatting.formats import amount
 from veltrix.formats.formatting.formatter import Formatter
@@ -20,7 +21,6 @@ from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
-from veltrix.foundation.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec

@@ -28,7 +28,6 @@ from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.features.registrations.consents import record_permissions
-from veltrix.features.registrations.invitation_links import InvitationLinks
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import (
     Person,
@@ -37,7 +36,7 @@ from veltrix.formats.formatting.email_addresses import canonical_email, cleaned_
 from veltrix.formats.formatting.sanitizing import is_clean_json
 from veltrix.foundation.commands.code_lookup import AccessCodeLookup, resolve_code_name
 from veltrix.foundation.commands.event_cache import REGISTER_ROUTE, CachedEvent, EventCache
-from veltrix.foundation.commands.feature_interfaces import OnlineSales, SeriesReader
+from veltrix.foundation.commands.feature_interfaces import InvitationVerifier, OnlineSales, SeriesReader
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry
 from veltrix.foundation.commands.settings import LiveSettings
@@ -192,7 +191,7 @@ class RegisterHandler:
         access_codes: AccessCodeLookup,
         series_reader: SeriesReader,
         online_sales: OnlineSales,
-        invitations: InvitationLinks,
+        invitations: InvitationVerifier,
         files: AnswerFileStore,
         build_invoice_request: InvoiceWishBuilder | None,
     ) -> None:

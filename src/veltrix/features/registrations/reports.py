@@ -15,9 +15,9 @@ import msgspec
 from veltrix.domain.events.event import Event, EventSpec, Question, QuestionKind, QuestionScope, TicketType
 from veltrix.domain.money.invoicing import part_prices
 from veltrix.domain.money.vat import type_as_sold
+from veltrix.features.registrations.answer_labels import labels_for_answers
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.slot_labels import addon_row_labels
-from veltrix.foundation.schemas.answer_labels import labels_for_answers
 from veltrix.foundation.web.operations import ORGANIZER, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query
 from veltrix.foundation.web.requests import HttpRequest

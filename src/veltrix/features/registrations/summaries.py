@@ -16,7 +16,7 @@ from veltrix.features.registrations.order_rows.figures import HOUR_MS
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.features.registrations.people import People
 from veltrix.foundation.commands.event_cache import CachedEvent
-from veltrix.foundation.records.invitations import InvitationStore
+from veltrix.foundation.commands.feature_interfaces import InvitationNumbers
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.ports.access import Scope
@@ -121,7 +121,7 @@ class SummaryOperations:
         self,
         orders: OrderRows,
         people: People,
-        invitations: InvitationStore,
+        invitations: InvitationNumbers,
         clock: Clock,
         queries: Queries,
     ) -> None:

@@ -8,8 +8,8 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.statement import without_test_money
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.features.series.records import SeriesStore
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 from veltrix.foundation.web.operations import EVENTS, Operation
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages

@@ -16,9 +16,16 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.rules_versions import Fix
+from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.events.operations import EVENT_CHANGE_ERRORS
-from veltrix.features.organizers.bulk.job_operations import JobOut, job_created
-from veltrix.features.organizers.bulk.rescheduling import RescheduleOperations
+from veltrix.features.rescheduling.operations import RescheduleOperations
+from veltrix.features.rescheduling.schemas import (
+    NEW_TIME_PARAMS,
+    NEW_ZONE_PARAM,
+    MovedTime,
+    RescheduleBody,
+    RescheduleImpact,
+)
 from veltrix.features.series.records import SeriesStore
 from veltrix.features.series.schemas import SeriesDateOut, occurrence_out
 from veltrix.features.series.update_records import Inclusion, What
@@ -27,13 +34,6 @@ from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import JobRunner
-from veltrix.foundation.schemas.rescheduling import (
-    NEW_TIME_PARAMS,
-    NEW_ZONE_PARAM,
-    MovedTime,
-    RescheduleBody,
-    RescheduleImpact,
-)
 from veltrix.foundation.web.operations import EVENTS, Operation, QueryParam
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.foundation.web.requests import Created, HttpRequest

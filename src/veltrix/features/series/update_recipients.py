@@ -9,13 +9,13 @@ from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.money.returns import donated_minor
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.features.events.calendar_sequence import calendar_entries, latest_sequence
+from veltrix.features.registrations.booked_occurrences import holds_pass
 from veltrix.features.series.records import Series
 from veltrix.features.series.update_records import UpdateContext, What
 from veltrix.formats.encoding.encryption import Person, PersonalData
 from veltrix.formats.formatting.venues import may_join
-from veltrix.foundation.commands.booked_occurrences import holds_pass
 from veltrix.foundation.commands.buyers import find_buyer
-from veltrix.foundation.commands.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.foundation.web.links import Links

@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.features.rescheduling.schemas import RescheduleBody
 from veltrix.foundation.jobs.runner import JobContext
-from veltrix.foundation.schemas.rescheduling import RescheduleBody
 
 
 class What(StrEnum):

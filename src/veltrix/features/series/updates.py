@@ -35,6 +35,7 @@ from veltrix.domain.seats.hall import HallError
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.validation.event import check_spec
 from veltrix.features.events.copies import body_of_spec, moved_body, spec_of_body
+from veltrix.features.rescheduling.schemas import RescheduleBody
 from veltrix.features.series.occurrence_generator import (
     OccurrenceGenerator,
     series_api_key,
@@ -67,7 +68,6 @@ from veltrix.foundation.jobs.steps import At, NextStep, Step
 from veltrix.foundation.schemas.events import editable_fields
 from veltrix.foundation.schemas.recurrence import LOCAL_TIME_FORMAT, truncate_recurrence
 from veltrix.foundation.schemas.registration_responses import format_timestamp
-from veltrix.foundation.schemas.rescheduling import RescheduleBody
 from veltrix.foundation.web.form_merging import replacing_patch
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.access import ApiKey

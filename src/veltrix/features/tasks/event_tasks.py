@@ -24,7 +24,9 @@ from veltrix.features.answer_files.downloads import active_files
 from veltrix.features.invitations.answers import answer_of
 from veltrix.features.invitations.delivery import deliveries_of
 from veltrix.features.invitations.schemas import InvitationAnswer, InvitationDelivery
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.features.payments.bank.restore_operations import RestoreOperations
+from veltrix.features.payments.bank.statement_times import StatementTimeStore
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.features.payments.online.records import PaymentRecord, Stage
 from veltrix.features.registrations.order_rows.figures import HOUR_MS
@@ -33,8 +35,6 @@ from veltrix.features.registrations.people import People
 from veltrix.features.tasks.kinds import Task, TaskKind
 from veltrix.features.tasks.organization_tasks import costs_money
 from veltrix.formats.encoding.requested_files import ticket_type_questions, unanswered_by_ticket
-from veltrix.foundation.records.invitations import InvitationStore
-from veltrix.foundation.records.statement_times import StatementTimeStore
 from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.ports.event_query import UPCOMING

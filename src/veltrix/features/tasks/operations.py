@@ -18,6 +18,7 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.features.invitations.answers import answer_of
 from veltrix.features.invitations.lists import matches_words
 from veltrix.features.invitations.schemas import InvitationAnswer
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.features.registrations.people import People
 from veltrix.features.tasks.task_list import TaskList
 from veltrix.features.tasks.wording import event_label, public_task
@@ -25,7 +26,6 @@ from veltrix.formats.encoding.change_webhooks import PublicTask
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.name_matching import search_words
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.records.invitations import InvitationStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.cursors import encode_cursor, parse_cursor
 from veltrix.foundation.web.operations import CURSOR, ORGANIZER, Operation, QueryParam

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sized
 from contextlib import AbstractAsyncContextManager
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
+from veltrix.domain.commands import Invited
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import ApiKey
@@ -46,6 +47,27 @@ class RefundMails(Protocol):
         """Send no mail for the registration's next online refunds, because another mail announces them."""
 
 
+class OtherRefundAccount(NamedTuple):
+    """An account that was entered for an order's refunds, although the order was paid from other accounts."""
+
+    entered_ms: int
+    iban: str
+    paid_from: tuple[str, ...]
+    by_organizer: bool
+
+
+class RefundAccounts(Protocol):
+    """Implemented by `payments.bank.refund_account_store.RefundAccountStore`."""
+
+    async def other_accounts(self, organizer: str, registration: Registration) -> list[OtherRefundAccount]:
+        """Return those that were entered for the present holder, or for a previous one who is not erased."""
+
+    async def copy_to_rebooking(
+        self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
+    ) -> None:
+        """Keep the accounts when tickets move to a registration for another date."""
+
+
 class OnlineSales(Protocol):
     """Checks for online payment support. Implemented by `payments.online.accounts.AccountStore`."""
 
@@ -63,6 +85,20 @@ class OrderInvoices(Protocol):
         """Return whether the current holder's order has an open invoice that is stored in another
         registration.
         """
+
+
+class InvitationVerifier(Protocol):
+    """Implemented by `invitations.links.InvitationLinks`."""
+
+    async def verify(self, event: Event, link: str, person: str) -> Invited:
+        """Verify that the link invites this person, or raise `Problem`."""
+
+
+class InvitationNumbers(Protocol):
+    """Implemented by `invitations.store.InvitationStore`."""
+
+    async def last_number(self, organizer: str, event: str) -> int:
+        """Return the greatest number that was ever given out; 0 if nobody was invited."""
 
 
 class EventRecords(Protocol):

@@ -34,11 +34,11 @@ from veltrix.formats.formatting.email_addresses import (
     cleaned_email,
     stored_email_forms,
 )
+from veltrix.formats.formatting.leitweg_ids import parse_leitweg_id
 from veltrix.formats.formatting.number_parsing import answer_number
 from veltrix.formats.formatting.phone_numbers import parse_phone_number
 from veltrix.formats.formatting.sanitizing import has_encoding_error, has_visible_text
-from veltrix.foundation.schemas.leitweg_ids import parse_leitweg_id
-from veltrix.foundation.schemas.vat_ids import example_vat_id, parse_national_number, parse_vat_id
+from veltrix.formats.formatting.vat_ids import example_vat_id, parse_national_number, parse_vat_id
 from veltrix.foundation.web.problems import FieldFault, Problem
 
 UNANSWERED: Final = ("no_answer", "answer_yes")

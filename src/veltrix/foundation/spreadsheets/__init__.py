@@ -1,5 +1,5 @@
-"""Reads and writes CSV files and workbooks, and knows the columns of imports and exports.
+"""Reads and writes CSV files and workbooks.
 
-Untrusted files are read in a separate process (`list_reader`), and workbooks are written in one
-(`xlsx_writer`); see `ports/isolation.py`.
+Callers read untrusted files in a separate process, and `xlsx_export` writes workbooks in one; see
+`ports/isolation.py`.
 """

@@ -19,7 +19,7 @@ from typing import Final
 import charset_normalizer
 
 from veltrix.domain import limits
-from veltrix.foundation.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
+from veltrix.foundation.spreadsheets.file_overview import ReaderFault, UnreadableFile
 
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8"),

@@ -17,7 +17,7 @@ from python_calamine import CalamineError, CalamineSheet, CalamineWorkbook, Pass
 
 from veltrix.domain import limits
 from veltrix.foundation.spreadsheets.cell_formats import padded_cells
-from veltrix.foundation.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
+from veltrix.foundation.spreadsheets.file_overview import ReaderFault, UnreadableFile
 
 Cell = int | float | str | bool | time | date | datetime | timedelta
 _ZIP: Final = b"PK\x03\x04"

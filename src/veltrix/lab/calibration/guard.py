@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final, NamedTuple, TypeVar
 
 from veltrix.domain import limits
-from veltrix.foundation.planning.inputs import Costs
+from veltrix.features.planning.inputs import Costs
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.calibration.journeys import PEOPLE, measure_costs
 from veltrix.lab.load.platform import LocalPlatform

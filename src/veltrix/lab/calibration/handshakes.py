@@ -17,7 +17,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from veltrix.foundation.planning.inputs import Cost, Tls
+from veltrix.features.planning.inputs import Cost, Tls
 
 _HOST: Final = "calibration.invalid"
 _HANDSHAKES: Final = 100

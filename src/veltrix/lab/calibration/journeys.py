@@ -17,7 +17,7 @@ from dataclasses import astuple, dataclass, fields, replace
 from typing import Any, Final
 
 from veltrix.app.process import raise_file_limit
-from veltrix.foundation.planning.inputs import Cost, Costs, Tls
+from veltrix.features.planning.inputs import Cost, Costs, Tls
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, cpu_s_of_request, expected_mail_count
 from veltrix.lab.browsers.crowd import Crowd

@@ -18,7 +18,7 @@ from veltrix.app.process import http_processes_of, raise_file_limit, usable_core
 from veltrix.app.service_settings import provider_rates
 from veltrix.config import Config
 from veltrix.domain.mail.budget import MailBudget
-from veltrix.foundation.planning.inputs import Recovery, Setup
+from veltrix.features.planning.inputs import Recovery, Setup
 from veltrix.lab.rehearsal.report import RESULTS_FILE, read_results
 
 _CGROUP: Final = Path("/sys/fs/cgroup")

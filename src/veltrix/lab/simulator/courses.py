@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from itertools import count
 from typing import Any, Final
 
-from veltrix.foundation.records.invitations import Invitation, InvitationStore
+from veltrix.features.invitations.store import Invitation, InvitationStore
 from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import SIMULATION_START_MS, Cluster

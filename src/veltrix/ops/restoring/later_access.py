@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 
 from veltrix.features.door.access import DoorDevices
-from veltrix.foundation.records.invitations import InvitationStore
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.foundation.web.authentication import has_scope
 from veltrix.ops.restoring.comparison import Comparison, LaterChange
 from veltrix.ops.restoring.later_state import surviving

@@ -26,7 +26,7 @@ from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
 
 if TYPE_CHECKING:
-    from veltrix.features.organizers.privacy.data_subject import DataSubject
+    from veltrix.features.privacy.data_subject import DataSubject
     from veltrix.ops.restoring.session import RestoreSession
 
 _MAX_ROW_ID: Final = 2**63 - 1

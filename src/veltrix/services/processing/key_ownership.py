@@ -4,7 +4,7 @@ The command log is immutable, so personal data in it is encrypted, and is delete
 has one of three owners:
 
 A person's keys are destroyed when the person is erased or their form answers expire. Records that must stay
-readable are first re-encrypted by `features/organizers/privacy/key_rotation.py`.
+readable are first re-encrypted by `features/privacy/key_rotation.py`.
 
 An invoice's key protects its names and addresses. Only `features/invoices/retention.py` destroys it.
 

@@ -21,7 +21,6 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.foundation.records.locks import Locks
-from veltrix.foundation.schemas.iban_masking import with_masked_ibans
 from veltrix.foundation.web.cursors import paginate
 from veltrix.foundation.web.headers import etag, parse_if_match
 from veltrix.foundation.web.operations import CONSISTENCY_PARAM, CURSOR, Idempotency, Operation, limit_param
@@ -30,6 +29,7 @@ from veltrix.foundation.web.read_only_fields import edited_read_only, without_re
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.foundation.web.url_repair import API
 from veltrix.ports.queries import Queries
+from veltrix.services.registration.iban_masking import with_masked_ibans
 
 _EDIT_METHODS: Final = ("PUT", "PATCH")
 _REGISTRATION_PATH: Final = "/v1/registrations/{ref}"

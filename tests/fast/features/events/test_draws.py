@@ -16,8 +16,8 @@ from tests.support.draws import draw_body, open_draw
 from tests.support.platform import EVENT, POLL_S, running_platform, until
 from veltrix.domain import limits
 from veltrix.domain.draws import protocol
+from veltrix.features.bulk import actions
 from veltrix.features.events.copies import copy_request_body, moved_body
-from veltrix.features.organizers.bulk import actions
 from veltrix.features.registrations import exports
 from veltrix.features.registrations.attendee_lookup import find_registrations
 from veltrix.features.registrations.selections import select_registration_ids

@@ -16,7 +16,7 @@ from tests.support.domain.partition import event_spec
 from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from veltrix.domain.identifiers import partition_of
 from veltrix.features.events.operations import EventOperations
-from veltrix.foundation.schemas.plausibility import check_plausible
+from veltrix.features.events.plausibility import check_plausible
 
 
 async def test_created_event_reads_back_with_defaults_filled_in():

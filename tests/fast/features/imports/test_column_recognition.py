@@ -17,8 +17,9 @@ import pytest
 from tests.support.imports.files import preview, report_of
 from tests.support.imports.sheets import delimited
 from tests.support.platform import running_platform
-from veltrix.foundation.spreadsheets.list_reader import inspect_import_file, read_import_file
-from veltrix.foundation.spreadsheets.reader_protocol import FileOverview, ParsedRow, ReadOptions
+from veltrix.features.imports.parsing.list_reader import inspect_import_file, read_import_file
+from veltrix.features.imports.parsing.reader_protocol import ParsedRow, ReadOptions
+from veltrix.foundation.spreadsheets.file_overview import FileOverview
 
 pytestmark = pytest.mark.extended
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from tests.support.bulk_actions import run_bulk_job
 from tests.support.imports.sheets import XLSX, delimited, xlsx
-from tests.support.organizers.bulk_actions import run_bulk_job
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from tests.support.platform import running_platform
 from veltrix.domain.seats.hall import parse_hall
-from veltrix.foundation.spreadsheets.seat_order import FileSeat, sort_around_table, sort_left_to_right
+from veltrix.features.imports.parsing.seat_order import FileSeat, sort_around_table, sort_left_to_right
 
 pytestmark = pytest.mark.extended
 

@@ -13,9 +13,9 @@ from random import Random
 
 import pytest
 
+from tests.support.bulk_actions import run_bulk_job
 from tests.support.imports.files import import_file, preview, report_of
 from tests.support.imports.sheets import XLSX, delimited, xlsx
-from tests.support.organizers.bulk_actions import run_bulk_job
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 

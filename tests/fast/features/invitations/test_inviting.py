@@ -17,7 +17,7 @@ from tests.support.platform import fast_settings, order_body
 from tests.support.registrations.retention import advance_past_event
 from veltrix.domain import limits
 from veltrix.features.invitations import sending
-from veltrix.foundation.records.invitations import InvitationStore
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.ports.errors import Unavailable
 
 pytestmark = pytest.mark.extended

@@ -27,8 +27,8 @@ from tests.support.invoices.electronic import (
 from tests.support.platform import order_body
 from veltrix.features.invoices.content import InvoiceParty
 from veltrix.features.invoices.profiles import siren_of
+from veltrix.formats.formatting.leitweg_ids import parse_leitweg_id
 from veltrix.foundation.records.store import RecordStore
-from veltrix.foundation.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.foundation.schemas.registration_requests import Buyer
 
 pytestmark = pytest.mark.extended

@@ -27,7 +27,7 @@ from tests.support.notification.harness import SIGNER
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.notification.smtp import ACCEPTED, plain_mail
 from tests.support.platform import EVENT, fast_settings, new_idempotency_key, order_body, running_platform
-from veltrix.adapters.webhook.microsoft import MicrosoftTokens
+from veltrix.adapters.microsoft_tokens import MicrosoftTokens
 from veltrix.app.service_settings import notification_config, smtp_of
 from veltrix.config import load
 from veltrix.domain import limits

@@ -32,7 +32,7 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.site.order_page import amounts_by_kind, fetch_page_text
 from veltrix.domain import limits
-from veltrix.features.organizers.bulk.actions import BulkActions
+from veltrix.features.bulk.actions import BulkActions
 
 PAY_AT_DOOR_EVENT = {
     "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],

@@ -1,6 +1,6 @@
 """The order of a filtered list of people does not depend on when the search index was loaded."""
 
-from tests.support.organizers.bulk_actions import register_people
+from tests.support.bulk_actions import register_people
 from tests.support.platform import running_platform
 from veltrix.features.registrations.people_index import PeopleIndex
 from veltrix.ports.people_search import PeopleQuery

@@ -15,7 +15,7 @@ from veltrix.features.payments.bank.refund_file_operations import parse_bank_acc
 from veltrix.formats.formatting.bank_accounts import parse_bic, parse_iban
 from veltrix.formats.formatting.codes import loose_spellings, parse_colour, parse_secret
 from veltrix.formats.formatting.number_parsing import parse_amount
-from veltrix.foundation.schemas.vat_ids import EXAMPLES, parse_tax_number, parse_vat_id
+from veltrix.formats.formatting.vat_ids import EXAMPLES, parse_tax_number, parse_vat_id
 from veltrix.foundation.web.links import parse_scan
 
 IBAN = "DE02120300000000202051"

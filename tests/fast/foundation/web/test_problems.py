@@ -37,10 +37,10 @@ from tests.support.site.camp import CAMP, PDF
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
+from veltrix.features.invitations.store import Invitation
 from veltrix.features.messaging.message_schemas import Message, MessageIn, MessageStatus
 from veltrix.features.payments.online.records import PaymentRecord, Stage
 from veltrix.foundation.commands.gateway import DecidedCommand
-from veltrix.foundation.records.invitations import Invitation
 from veltrix.foundation.records.restores import Restore
 from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.web import requests

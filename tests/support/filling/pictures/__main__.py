@@ -25,7 +25,7 @@ from tests.support.filling.served import FULL_SCOPES, URL, config_of, moved_cloc
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.planning import CALIBRATION
 from tests.support.serving import served_app
-from veltrix.foundation.planning.store import save_calibration
+from veltrix.features.planning.store import save_calibration
 from veltrix.ops.stores import documents
 
 QUALITIES = (90, 80, 70, 55, 40)

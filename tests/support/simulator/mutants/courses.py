@@ -104,7 +104,7 @@ MUTANTS = (
         Patch(_DAY_REFUNDS, "not has_day_refund(registration, day) and bought_ms", "bought_ms"),
         Patch(_DAY_REFUNDS, "[day for day in bought if not has_day_refund(registration, day)]", "bought"),
         Patch(
-            "veltrix.features.organizers.bulk.day_operations",
+            "veltrix.features.rescheduling.day_operations",
             "        await self._system_commands.submit_all(cached_event, commands)\n",
             "        submit = self._system_commands.submit_named\n"
             "        for command in commands:\n"
@@ -124,7 +124,7 @@ MUTANTS = (
         _REFUND,
         "never reduced",
         Patch(
-            "veltrix.features.organizers.bulk.day_operations",
+            "veltrix.features.rescheduling.day_operations",
             "Filter(context.event, ACTIVE)",
             'Filter(context.event, ACTIVE - {"waitlisted"})',
         ),

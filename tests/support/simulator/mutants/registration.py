@@ -10,8 +10,8 @@ than the test suite can afford.
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
 _GATEWAY = "veltrix.foundation.commands.gateway"
-_ERASURES = "veltrix.features.organizers.privacy.erasures"
-_PAYLOADS = "veltrix.features.organizers.privacy.stored_payloads"
+_ERASURES = "veltrix.features.privacy.erasures"
+_PAYLOADS = "veltrix.features.privacy.stored_payloads"
 _SUBMITTER = "veltrix.foundation.commands.submitter"
 
 MUTANTS = (

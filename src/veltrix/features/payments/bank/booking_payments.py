@@ -20,8 +20,8 @@ from veltrix.domain.orders.registration import MoneySource, Registration, Regist
 from veltrix.domain.rules.bridge.accounts import is_converted
 from veltrix.domain.statement import PaymentLine, payable_minor
 from veltrix.features.payments.bank.booking_payments_legacy import possible_amounts
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence, OrderOccurrences
 from veltrix.features.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence, OrderOccurrences
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
 

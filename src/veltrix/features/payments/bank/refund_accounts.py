@@ -24,22 +24,22 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.features.payments.bank.organizer_accounts import OrganizerAccounts, organizer_iban
-from veltrix.features.payments.bank.refund_file_records import PendingEntry, RefundFileEntry, RefundFileStore
-from veltrix.features.payments.bank.sepa import is_sepa_name
-from veltrix.features.payments.operations import is_imported_reference
-from veltrix.formats.encoding.encryption import Person
-from veltrix.formats.formatting.email_addresses import same_email
-from veltrix.formats.formatting.name_matching import contains_name
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence, BookingLookup
-from veltrix.foundation.commands.buyers import BuyerContact, find_buyer, version_when_held
-from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
-from veltrix.foundation.records.refund_accounts import (
+from veltrix.features.payments.bank.refund_account_store import (
     BankAccount,
     EnteredAccount,
     ImportedTransfer,
     RefundAccountStore,
 )
+from veltrix.features.payments.bank.refund_file_records import PendingEntry, RefundFileEntry, RefundFileStore
+from veltrix.features.payments.bank.sepa import is_sepa_name
+from veltrix.features.payments.operations import is_imported_reference
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence, BookingLookup
+from veltrix.formats.encoding.encryption import Person
+from veltrix.formats.formatting.email_addresses import same_email
+from veltrix.formats.formatting.name_matching import contains_name
+from veltrix.foundation.commands.buyers import BuyerContact, find_buyer, version_when_held
+from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.schemas.payment_methods import is_sepa
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body

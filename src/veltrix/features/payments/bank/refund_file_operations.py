@@ -23,6 +23,7 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.events.operations import load_own_event
+from veltrix.features.payments.bank.refund_account_store import BankAccount
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts, RefundDestination
 from veltrix.features.payments.bank.refund_file_records import (
     FileState,
@@ -50,7 +51,6 @@ from veltrix.formats.formatting.bank_accounts import parse_iban
 from veltrix.formats.formatting.postal_addresses import PostalAddress
 from veltrix.foundation.commands.buyers import find_buyer
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.records.refund_accounts import BankAccount
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.payment_methods import IbanIn, is_sepa
 from veltrix.foundation.schemas.registration_requests import check_line

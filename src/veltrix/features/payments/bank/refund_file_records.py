@@ -15,9 +15,9 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
+from veltrix.features.payments.bank.refund_account_store import EncryptedAccount
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.foundation.records.personal import PersonalRecords, Transform
-from veltrix.foundation.records.refund_accounts import EncryptedAccount
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.documents import Documents
 from veltrix.ports.paging import rows_of

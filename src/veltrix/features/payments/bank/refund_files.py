@@ -36,6 +36,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.refund_accounts import transfer_lines
 from veltrix.features.payments.bank.refund_file_records import (
     FileState,
@@ -49,14 +50,13 @@ from veltrix.features.payments.bank.refund_files_legacy import (
 )
 from veltrix.features.payments.bank.refund_list import BankRefund, BankRefundList, RefundPart
 from veltrix.features.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.features.series.bookings.mails import BookingMails
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.locks import Locks
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.registration import Ports

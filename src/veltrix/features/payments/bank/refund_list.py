@@ -20,6 +20,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.features.payments.bank.organizer_accounts import organizer_iban
+from veltrix.features.payments.bank.refund_account_store import BankAccount
 from veltrix.features.payments.bank.refund_accounts import (
     Payer,
     RefundAccounts,
@@ -31,10 +32,9 @@ from veltrix.features.payments.bank.refund_accounts import (
 from veltrix.features.payments.bank.refund_file_records import PendingEntry, RefundFileStore
 from veltrix.features.payments.bank.sepa import is_sepa_name, needs_address
 from veltrix.features.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.formats.formatting.postal_addresses import PostalAddress
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
-from veltrix.foundation.records.refund_accounts import BankAccount
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter, Queries

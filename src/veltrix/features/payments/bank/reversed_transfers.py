@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.statement import PaymentLine
+from veltrix.features.payments.bank.refund_account_store import ImportedTransfer, RefundAccountStore
 from veltrix.features.payments.bank.unmatched_payments import (
     BankPayerDetails,
     Reason,
@@ -14,7 +15,6 @@ from veltrix.features.payments.bank.unmatched_payments import (
     question_id,
 )
 from veltrix.formats.formatting.formats import local_day
-from veltrix.foundation.records.refund_accounts import ImportedTransfer, RefundAccountStore
 from veltrix.ports.system import Clock
 
 

@@ -37,6 +37,7 @@ from veltrix.features.payments.bank.statement_report import (
     report_payment,
 )
 from veltrix.features.payments.bank.statement_scope import StatementScope
+from veltrix.features.payments.bank.statement_times import StatementTimeStore
 from veltrix.features.payments.bank.statements.reader import (
     ParsedStatement,
     StatementParseParams,
@@ -53,9 +54,8 @@ from veltrix.features.payments.bank.unmatched_payments import (
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.records.restores import ALL_EVENTS, RestoreStore
-from veltrix.foundation.records.statement_times import StatementTimeStore
 from veltrix.foundation.schemas.registration_responses import balance_out
-from veltrix.foundation.spreadsheets.reader_protocol import FileOverview
+from veltrix.foundation.spreadsheets.file_overview import FileOverview
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.observability.logging import get_logger

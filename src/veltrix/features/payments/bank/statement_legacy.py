@@ -14,13 +14,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.statement_history import iban_of
 from veltrix.features.payments.bank.statement_ids import IdAllocator, IdGroup, PaymentIds
 from veltrix.features.payments.bank.statement_plan import Plan, run_concurrently
 from veltrix.features.payments.bank.statement_scope import StatementScope
 from veltrix.features.payments.bank.unmatched_payments import QuestionIndex, UnmatchedPaymentStore
 from veltrix.formats.formatting.formats import local_day
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 
 
 class LegacyImports:

@@ -29,11 +29,15 @@ from veltrix.features.payments.bank.booking_payments import (
 from veltrix.features.payments.bank.match_suggestions import Debtor, DebtorIndex
 from veltrix.features.payments.bank.statement_scope import StatementScope
 from veltrix.features.payments.bank.statements.reader import StatementPayment
+from veltrix.features.registrations.booked_occurrences import (
+    BookedOccurrence,
+    BookingLookup,
+    OrderOccurrences,
+)
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.features.registrations.transfers import follow_transfers
 from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.name_matching import phonetic_key
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence, BookingLookup, OrderOccurrences
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.problems import Problem

@@ -31,7 +31,7 @@ from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.files import ANY_EVENT, StoredFile, TemporaryFiles, event_files_subject
 from veltrix.foundation.records.store import RecordStore
-from veltrix.foundation.spreadsheets.reader_protocol import FileOverview, SeenColumn
+from veltrix.foundation.spreadsheets.file_overview import FileOverview, SeenColumn
 from veltrix.foundation.spreadsheets.xlsx_export import XLSX
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam

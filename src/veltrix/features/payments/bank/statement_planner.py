@@ -20,6 +20,7 @@ from veltrix.domain.orders.registration import SEATED, PaymentState, Registratio
 from veltrix.domain.rules.deadlines import overdue_until_ms
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.features.payments.bank.match_suggestions import DebtorIndex, MatchSuggestion, split_amount
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.features.payments.bank.statement_history import SeenPayment, SeenPaymentStore, SimilarPayments
 from veltrix.features.payments.bank.statement_ids import IdAllocator, IdGroup
@@ -38,7 +39,6 @@ from veltrix.features.payments.bank.unmatched_payments import (
     events_of,
 )
 from veltrix.formats.formatting.formats import local_day
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.records.store import Record
 from veltrix.ports.paging import all_registrations, load_events
 from veltrix.ports.queries import Filter, Queries

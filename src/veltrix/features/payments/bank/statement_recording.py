@@ -21,6 +21,7 @@ from veltrix.domain.money.orders import only_payer
 from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.domain.statement import statement_of
 from veltrix.features.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.features.payments.bank.refund_account_store import NO_ACCOUNT, ImportedTransfer
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts
 from veltrix.features.payments.bank.statement_plan import Plan
 from veltrix.features.payments.bank.unmatched_payments import BankPayerDetails, Part
@@ -29,7 +30,6 @@ from veltrix.foundation.commands.buyers import find_buyer
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.foundation.commands.submitter import CommandSubmitter
-from veltrix.foundation.records.refund_accounts import NO_ACCOUNT, ImportedTransfer
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.queries import Queries

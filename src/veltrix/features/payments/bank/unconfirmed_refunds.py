@@ -18,8 +18,8 @@ from veltrix.domain.orders.registration import PaymentState
 from veltrix.domain.statement import PaymentLine
 from veltrix.features.payments.bank.refund_accounts import transfer_lines
 from veltrix.features.payments.bank.refund_file_records import FileState, RefundFile, RefundFileStore
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.formats.formatting.formats import local_day
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 from veltrix.foundation.records.restores import Restore, RestoreStore
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.documents import Documents

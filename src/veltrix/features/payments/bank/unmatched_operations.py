@@ -47,7 +47,7 @@ from veltrix.features.payments.bank.unmatched_payments import (
     deduplicate_by_payment,
     events_of,
 )
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.records.store import Record

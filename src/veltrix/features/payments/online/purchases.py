@@ -24,11 +24,11 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.orders.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.features.payments.online.records import COMMAND_TOPIC, PaymentRecord
-from veltrix.features.series.bookings.mails import BookingMails
-from veltrix.foundation.commands.booked_occurrences import (
+from veltrix.features.registrations.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
 )
+from veltrix.features.series.bookings.mails import BookingMails
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.feature_interfaces import OnlineSales
 from veltrix.foundation.commands.gateway import DecidedCommand

@@ -40,7 +40,7 @@ from veltrix.features.payments.online.unaccounted import (
     find_payment_record,
 )
 from veltrix.features.payments.sales_pauses import SalesPauses
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.store import Record

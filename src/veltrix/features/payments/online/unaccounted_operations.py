@@ -29,8 +29,8 @@ from veltrix.features.payments.online.unaccounted import (
     UnaccountedStore,
 )
 from veltrix.features.payments.online.unaccounted_work import UnaccountedWork
+from veltrix.features.registrations.booked_occurrences import decrypt_contact
 from veltrix.formats.encoding.encryption import Person
-from veltrix.foundation.commands.booked_occurrences import decrypt_contact
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.foundation.schemas.personal_data import decrypt_payloads

@@ -18,7 +18,7 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.registrations.order_rows.figures import label_figures, order_row
 from veltrix.features.registrations.order_rows.writer import EncryptTexts, OrderRowWriter, read_orders
-from veltrix.foundation.commands.registration_scan import scan_registrations
+from veltrix.features.registrations.scan import scan_registrations
 from veltrix.ports.errors import PortError
 from veltrix.ports.order_rows import (
     EventTerms,

@@ -21,10 +21,10 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.rules.billing import open_invoice
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.formats.formatting.bank_transfers import BankTransferView, describe_transfer
 from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.formatter import Formatter, Instant
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 
 
 def shared_transfer_view(

@@ -37,8 +37,7 @@ from veltrix.domain.money.course_fees import never_paid_minor
 from veltrix.domain.money.orders import order_of, payment_id
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.features.series.bookings.mails import BookingMails
-from veltrix.foundation.commands.booked_occurrences import (
+from veltrix.features.registrations.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
     OrderOccurrences,
@@ -48,6 +47,7 @@ from veltrix.foundation.commands.booked_occurrences import (
     total_retainable,
     total_reversible_cash,
 )
+from veltrix.features.series.bookings.mails import BookingMails
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.feature_interfaces import RefundMails, SeriesReader
 from veltrix.foundation.commands.gateway import DecidedCommand

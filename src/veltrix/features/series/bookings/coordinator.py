@@ -35,8 +35,8 @@ from veltrix.domain.notices import payment_request_ms
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.billing import order_awaiting_invoice
+from veltrix.features.registrations.booked_occurrences import booking_member, without_cancelled_events
 from veltrix.features.series.bookings.mails import BookingMails
-from veltrix.foundation.commands.booked_occurrences import booking_member, without_cancelled_events
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand

@@ -30,11 +30,11 @@ from veltrix.domain.rules.events import has_passed
 from veltrix.domain.statement import order_statement
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.features.series.bookings.mails import BookingMails
 from veltrix.features.series.bookings.related import RelatedRegistrations
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.formatting.email_addresses import canonical_email, same_email
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.foundation.commands.buyers import BuyerContact, corrected_buyer, find_buyer
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand

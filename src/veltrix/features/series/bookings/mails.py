@@ -26,9 +26,18 @@ from veltrix.domain.notices import was_paid
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import scheduled_for
+from veltrix.features.events.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.features.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
+from veltrix.features.registrations.booked_occurrences import (
+    BookedOccurrence,
+    booking_member,
+    booking_statement,
+    is_same_person,
+    total_amount_due,
+    without_cancelled_events,
+)
 from veltrix.features.series.bookings.bank_transfer import shared_transfer_view
 from veltrix.features.series.bookings.mail_values import (
     BookingCancelledMail,
@@ -47,15 +56,6 @@ from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
 from veltrix.formats.formatting.seat_labels import ticket_seats_label
 from veltrix.formats.formatting.slot_labels import ticket_kind_label
-from veltrix.foundation.commands.booked_occurrences import (
-    BookedOccurrence,
-    booking_member,
-    booking_statement,
-    is_same_person,
-    total_amount_due,
-    without_cancelled_events,
-)
-from veltrix.foundation.commands.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.records.bookings import Booking
 from veltrix.foundation.records.presentations import PresentationStore

@@ -9,9 +9,9 @@ from typing import Final
 
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.statement import holder_statement
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.texts import texts
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 
 _METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transfer"}
 

@@ -22,7 +22,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.passes import pass_terms_of
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.foundation.commands.buyers import BuyerContact, find_buyer, version_when_held
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.records.bookings import rebooking_records

@@ -43,10 +43,10 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import consumes_visit, is_late_cancellation, pass_ids, pass_state, pass_terms_of
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.features.registrations.booked_occurrences import is_same_person
 from veltrix.features.registrations.register import RegisterHandler
 from veltrix.features.registrations.transfers import follow_transfers
 from veltrix.features.series.records import SeriesStore
-from veltrix.foundation.commands.booked_occurrences import is_same_person
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.foundation.jobs.due_work import DueWork, Retries

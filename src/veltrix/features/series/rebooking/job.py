@@ -54,6 +54,7 @@ from veltrix.features.series.rebooking.replacement import (
 )
 from veltrix.foundation.commands.code_lookup import resolve_code_name
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
+from veltrix.foundation.commands.feature_interfaces import RefundAccounts
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.foundation.jobs.runner import Abandoned, JobContext, JobKind, Postponed
 from veltrix.foundation.jobs.steps import NextStep, Step
@@ -61,7 +62,6 @@ from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.records.bookings import (
     RebookingRecord,
 )
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.web.problems import Problem
 from veltrix.observability.logging import get_logger
 from veltrix.ports.system import Clock
@@ -118,7 +118,7 @@ class RebookingJob:
         event_cache: EventCache,
         gateway: CommandGateway,
         system_commands: SystemCommands,
-        refund_accounts: RefundAccountStore,
+        refund_accounts: RefundAccounts,
         replacements: Replacements,
     ) -> None:
         self._clock = clock

@@ -27,6 +27,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import may_enter
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
+from veltrix.features.registrations.booked_occurrences import is_same_person
 from veltrix.features.series.occupancy import PUBLISHED_STATUSES, occupancy_of, ticket_types_at
 from veltrix.features.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.features.series.rebooking.job import RebookingJob, RebookingParams, has_joined
@@ -34,7 +35,6 @@ from veltrix.features.series.rebooking.rebooking_legacy import LegacyParams, Leg
 from veltrix.features.series.rebooking.replacement import Replacements, payment_method_at
 from veltrix.features.series.records import Series, SeriesStore
 from veltrix.formats.formatting.email_addresses import canonical_email
-from veltrix.foundation.commands.booked_occurrences import is_same_person
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.jobs.runner import Job, JobKind, JobRunner, JobStatus

@@ -45,13 +45,13 @@ from veltrix.features.series.rebooking.replacement import (
 )
 from veltrix.formats.formatting.formats import local_day
 from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.commands.feature_interfaces import RefundAccounts
 from veltrix.foundation.jobs.runner import JobContext, JobKind
 from veltrix.foundation.jobs.steps import NextStep, Step
 from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.records.bookings import (
     RebookingRecord,
 )
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.schemas.registration_requests import Buyer
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.system import Clock
@@ -90,7 +90,7 @@ class LegacyRebookingJob:
         clock: Clock,
         event_cache: EventCache,
         system_commands: SystemCommands,
-        refund_accounts: RefundAccountStore,
+        refund_accounts: RefundAccounts,
         replacements: Replacements,
         find_buyer: FindBuyer,
     ) -> None:

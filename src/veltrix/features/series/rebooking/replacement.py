@@ -39,11 +39,11 @@ from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_rebooked, statement_of
+from veltrix.features.events.calendar_sequence import latest_sequence
 from veltrix.features.registrations.register import InvoiceWishBuilder
 from veltrix.features.series.rebooking.copying import RegistrationCopier
 from veltrix.features.series.records import SeriesStore
 from veltrix.formats.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
-from veltrix.foundation.commands.calendar_sequence import latest_sequence
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.origins import origin_of

@@ -14,7 +14,7 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.seats.hall import Hall, parse_hall
 from veltrix.features.events.seat_availability import SpotsOut
-from veltrix.features.organizers.privacy.export_schemas import KeptSeat
+from veltrix.features.privacy.export_schemas import KeptSeat
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import SeatOut

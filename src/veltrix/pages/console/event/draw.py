@@ -7,8 +7,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from veltrix.domain.events.event import DrawPhase, Event
+from veltrix.features.events.draw_proof import DrawProof
 from veltrix.features.registrations.summaries import EventSummary
-from veltrix.foundation.schemas.draw_proof import DrawProof
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed

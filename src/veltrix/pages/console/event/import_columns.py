@@ -16,10 +16,10 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from veltrix.domain.orders.registration import Arrangement
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.imports.jobs import UploadOut
-from veltrix.features.organizers.bulk.job_operations import JobOut
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.spreadsheets.reader_protocol import SeenColumn
+from veltrix.foundation.spreadsheets.file_overview import SeenColumn
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import read_event, text_of, ticket_type_titles

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from veltrix.features.bulk.job_operations import JobPage
 from veltrix.features.imports.jobs import UploadOut
-from veltrix.features.organizers.bulk.job_operations import JobPage
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import read_event

@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.features.organizers.bulk.actions import Action
-from veltrix.features.organizers.bulk.job_operations import JobOut
-from veltrix.features.organizers.bulk.job_reports import EXPLAINED, ListedPerson, ReportPage, ReportRow
+from veltrix.features.bulk.actions import Action
+from veltrix.features.bulk.job_operations import JobOut
+from veltrix.features.bulk.job_reports import EXPLAINED, ListedPerson, ReportPage, ReportRow
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.pages.console.common.events import price_step_titles
 from veltrix.pages.console.common.pages import Visitor

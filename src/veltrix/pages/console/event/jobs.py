@@ -11,13 +11,13 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from veltrix.features.organizers.bulk.actions import (
+from veltrix.features.bulk.actions import (
     APPLICATION_DECISIONS,
     DISCONTINUATIONS,
     TASK_ACTIONS,
     Action,
 )
-from veltrix.features.organizers.bulk.job_operations import JobOut
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.formats.formatting.number_parsing import parse_count
 from veltrix.foundation.schemas.days import CancellationImpact
 from veltrix.foundation.web.problems import Problem

@@ -21,8 +21,8 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Fix
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.invitations.schemas import InvitationPage
-from veltrix.features.organizers.bulk.job_operations import JobOut
 from veltrix.features.payments.online.operations import UnsentRefunds
 from veltrix.features.registrations.summaries import EventSummary, PaymentTotals
 from veltrix.formats.formatting.name_matching import fold_name

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.features.planning.schemas import MeasurementOut, PlanOut
 from veltrix.formats.formatting.number_parsing import parse_count
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.plans import MeasurementOut, PlanOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import read_event, text_of

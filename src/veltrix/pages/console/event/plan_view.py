@@ -12,12 +12,9 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.formats.formatting.formats import format_percent
-from veltrix.formats.formatting.formatter import Formatter
-from veltrix.formats.texts import texts
-from veltrix.foundation.planning.inputs import DrawState
-from veltrix.foundation.planning.results import ChangeKind, TroubleKind, Verdict
-from veltrix.foundation.schemas.plans import (
+from veltrix.features.planning.inputs import DrawState
+from veltrix.features.planning.results import ChangeKind, TroubleKind, Verdict
+from veltrix.features.planning.schemas import (
     Estimate,
     PlanChange,
     PlanCurve,
@@ -26,6 +23,9 @@ from veltrix.foundation.schemas.plans import (
     PlanTrouble,
     PredictionOut,
 )
+from veltrix.formats.formatting.formats import format_percent
+from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.texts import texts
 from veltrix.pages.console.event.sales_chart import round_scale
 
 _SECONDS_PER_UNIT: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}

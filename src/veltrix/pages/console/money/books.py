@@ -8,7 +8,7 @@ from typing import Final
 from urllib.parse import quote
 
 from veltrix.domain import limits
-from veltrix.features.organizers.bulk.job_operations import JobOut, JobPage, OpenInvoice, TaxSum
+from veltrix.features.bulk.job_operations import JobOut, JobPage, OpenInvoice, TaxSum
 from veltrix.features.payments.bank.unmatched_payments import is_in_month
 from veltrix.features.payments.online.accounts import AccountOut
 from veltrix.foundation.web.problems import Problem

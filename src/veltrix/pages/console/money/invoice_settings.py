@@ -20,9 +20,9 @@ from veltrix.features.invoices.issuer import InvoiceDetails
 from veltrix.features.invoices.profiles import FRENCH_VAT_PERCENTS, missing_for
 from veltrix.features.organizers.branding import BrandingOut
 from veltrix.formats.formatting.postal_addresses import needs_postcode
+from veltrix.formats.formatting.vat_ids import parse_vat_id
 from veltrix.foundation.schemas.countries import country_names
 from veltrix.foundation.schemas.events import CategoryOut
-from veltrix.foundation.schemas.vat_ids import parse_vat_id
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import text_of

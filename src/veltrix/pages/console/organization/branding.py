@@ -14,9 +14,9 @@ from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.features.messaging.webhook_endpoints import EndpointPage
 from veltrix.features.organizers.branding import BrandingOut
+from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS
 from veltrix.formats.formatting.formats import offered_languages
 from veltrix.formats.texts import LANGUAGES, language_names
-from veltrix.foundation.records.legal_texts import LEGAL_TEXTS
 from veltrix.foundation.schemas.countries import country_names
 from veltrix.foundation.web.form_merging import field_hashes
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body

@@ -11,9 +11,9 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.features.invoices.issuer import InvoiceDetails
 from veltrix.features.organizers.branding import BrandingIn, BrandingOut
+from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS
 from veltrix.features.organizers.legal_texts import LegalTextOut, LegalTextsOut
 from veltrix.formats.formatting.venues import with_https
-from veltrix.foundation.records.legal_texts import LEGAL_TEXTS
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.origins import origin_of, with_origin

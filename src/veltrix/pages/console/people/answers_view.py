@@ -16,7 +16,7 @@ from markupsafe import Markup
 
 from veltrix.domain.events.event import QuestionKind
 from veltrix.features.invoices.operations import InvoiceOut
-from veltrix.features.organizers.privacy.erasures import RefundsDue
+from veltrix.features.privacy.erasures import RefundsDue
 from veltrix.features.registrations.metadata import organizers_metadata
 from veltrix.formats.encoding.encryption import Answer
 from veltrix.formats.encoding.file_answers import file_name

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.features.organizers.bulk.job_operations import JobOut
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.foundation.web.requests import Sendable
 from veltrix.pages.console.common.pages import Fields, Visitor
 

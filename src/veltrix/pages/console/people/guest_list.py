@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import quote, urlencode
 
-from veltrix.features.organizers.bulk.job_operations import JobOut
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.foundation.schemas.registration_responses import Changed
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse

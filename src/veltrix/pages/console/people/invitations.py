@@ -11,6 +11,7 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from veltrix.domain import limits
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.invitations.schemas import (
     InvitationAnswer,
     InvitationCounts,
@@ -18,7 +19,6 @@ from veltrix.features.invitations.schemas import (
     InvitationPreview,
 )
 from veltrix.features.messaging.past_attendee_operations import EarlierReach
-from veltrix.features.organizers.bulk.job_operations import JobOut
 from veltrix.formats.formatting.formats import language_of
 from veltrix.formats.formatting.number_parsing import parse_count
 from veltrix.formats.texts import language_names

@@ -17,10 +17,10 @@ from veltrix.domain.orders.registration import Arrangement
 from veltrix.features.invoices.operations import InvoiceList, InvoiceOut
 from veltrix.features.payments.bank.refund_file_operations import RefundAccountOut, RefundDestinationOut
 from veltrix.features.payments.online.operations import PaymentShown
+from veltrix.features.registrations.imported_metadata import AMOUNT_KEY
 from veltrix.features.registrations.metadata import organizers_metadata
 from veltrix.formats.formatting.formats import format_amount_input
 from veltrix.foundation.schemas.registration_responses import BalanceOut, MoneyOut
-from veltrix.foundation.spreadsheets.reader_protocol import AMOUNT_KEY
 from veltrix.pages.console.common.disputes import describe_dispute
 from veltrix.pages.console.common.failed_refunds import describe_refund_failure
 from veltrix.pages.console.common.invoice_details import document_words

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.features.organizers.bulk.actions import TASK_ACTIONS
-from veltrix.features.organizers.bulk.job_operations import JobOut
+from veltrix.features.bulk.actions import TASK_ACTIONS
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.foundation.schemas.events import EventOut

@@ -16,10 +16,10 @@ from veltrix.domain.draws.protocol import short_entry
 from veltrix.domain.facts import FactKind
 from veltrix.features.invoices.operations import InvoiceList
 from veltrix.features.registrations.history import History, HistoryEntry
+from veltrix.features.registrations.imported_metadata import AMOUNT_KEY
 from veltrix.features.registrations.note_operations import NoteOut
 from veltrix.formats.texts import texts
 from veltrix.foundation.schemas.registration_responses import SeatOut
-from veltrix.foundation.spreadsheets.reader_protocol import AMOUNT_KEY
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.pages import Visitor

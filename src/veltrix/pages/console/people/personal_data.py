@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from veltrix.features.organizers.privacy.export_schemas import KeptEvent, PersonExport
+from veltrix.features.privacy.export_schemas import KeptEvent, PersonExport
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import RegistrationView
 from veltrix.foundation.web.requests import Sendable

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.features.organizers.bulk.job_operations import JobOut
+from veltrix.features.bulk.job_operations import JobOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import languages_of, price_step_titles, read_event, summary_of

@@ -17,8 +17,8 @@ from veltrix.features.events.copies import (
     without_cancellations,
 )
 from veltrix.features.organizers.branding import BrandingIn, BrandingOut
-from veltrix.features.organizers.bulk.rescheduling import raise_first_fault
 from veltrix.features.organizers.record_copies import RecordCopier
+from veltrix.features.rescheduling.operations import raise_first_fault
 from veltrix.formats.formatting.time_parsing import typed_instant
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.schemas.events import EventOut

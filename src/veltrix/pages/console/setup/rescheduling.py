@@ -9,8 +9,8 @@ from typing import Any
 
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Fix
+from veltrix.features.rescheduling.schemas import RescheduleImpact
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.rescheduling import RescheduleImpact
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import has_confirmed, unanswered_invitations

@@ -32,6 +32,7 @@ from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.encoding.file_answers import file_name
+from veltrix.formats.formatting.email_typos import DOMAINS
 from veltrix.formats.formatting.formats import language_of, offered_languages
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.locales import regional
@@ -44,7 +45,6 @@ from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdent
 from veltrix.foundation.records.brandings import BrandingStore, image_path
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.schemas.countries import country_options
-from veltrix.foundation.schemas.email_typos import DOMAINS
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.headers import is_strong_key, locale_for, parse_accept_language
 from veltrix.foundation.web.multipart import is_multipart, read_multipart

@@ -38,6 +38,7 @@ from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import sorted_by_slot, stranded_tickets
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
+from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.formats.encoding.encryption import Person, PersonalData
 from veltrix.formats.encoding.requested_files import missing_answers, requested_files
 from veltrix.formats.formatting.formatter import Formatter
@@ -45,7 +46,6 @@ from veltrix.formats.formatting.refund_terms import refund_terms_for
 from veltrix.formats.formatting.seat_labels import ticket_seats_label
 from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
-from veltrix.foundation.commands.booked_occurrences import BookedOccurrence
 from veltrix.foundation.schemas.registration_responses import is_missing_details
 from veltrix.foundation.web.links import Links
 from veltrix.pages.site.common.draw_view import (

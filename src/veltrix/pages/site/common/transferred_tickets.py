@@ -23,8 +23,8 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
 from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.formats.formatting.formatter import Formatter
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.pages.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
 from veltrix.ports.queries import Queries

@@ -22,12 +22,12 @@ from veltrix.domain.draws import protocol
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.events.draw_files import draw_proof
+from veltrix.features.events.draw_proof import DrawProof
+from veltrix.features.events.draw_weaknesses import Weakness, weaknesses_of
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.schemas.draw_proof import DrawProof
-from veltrix.foundation.schemas.draw_weaknesses import Weakness, weaknesses_of
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import LINK_ERRORS, html_page
 from veltrix.foundation.web.problems import Problem

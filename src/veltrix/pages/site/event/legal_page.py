@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from markupsafe import Markup
 
+from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS, LegalTextStore, legal_path
 from veltrix.formats.formatting.markdown import markdown_to_html
-from veltrix.foundation.records.legal_texts import LEGAL_TEXTS, LegalTextStore, legal_path
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem

@@ -33,8 +33,8 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.features.payments.online.lifecycle import OnlinePayments
 from veltrix.features.payments.online.records import Stage
 from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.booked_occurrences import decrypt_contact
 from veltrix.formats.formatting.email_addresses import same_email
-from veltrix.foundation.commands.booked_occurrences import decrypt_contact
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity

@@ -11,8 +11,8 @@ from veltrix.features.messaging.deliverability import DeliverabilityChecker, Del
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.corrections import CorrectionOperations
 from veltrix.formats.formatting.email_addresses import same_email
+from veltrix.formats.formatting.email_typos import suggest_email_correction
 from veltrix.foundation.commands.submitter import canonical_json
-from veltrix.foundation.schemas.email_typos import suggest_email_correction
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import html_page

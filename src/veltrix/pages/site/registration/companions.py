@@ -6,8 +6,8 @@ from veltrix.domain.money.repricing import added_ticket_minor
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.changing import party_size
 from veltrix.domain.rules_versions import Fix
+from veltrix.features.invitations.links import InvitationLinks
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.registrations.invitation_links import InvitationLinks
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.event_view import event_view

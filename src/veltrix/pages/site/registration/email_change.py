@@ -29,6 +29,7 @@ from veltrix.features.registrations.corrections import ChangeBody, ContactChange
 from veltrix.formats.encoding.encryption import NONCE_BYTES, Person
 from veltrix.formats.encoding.url_tokens import decrypt_token, encrypt_token
 from veltrix.formats.formatting.email_addresses import canonical_email, same_email
+from veltrix.formats.formatting.email_typos import suggest_email_correction
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
@@ -42,7 +43,6 @@ from veltrix.foundation.commands.submitter import (
     fingerprint_content,
 )
 from veltrix.foundation.records.brandings import BrandingStore
-from veltrix.foundation.schemas.email_typos import suggest_email_correction
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import Email, check_email
 from veltrix.foundation.web.authorization import Audience

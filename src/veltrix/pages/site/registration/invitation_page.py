@@ -17,7 +17,7 @@ from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.rules.changing import party_size
 from veltrix.features.invitations.answers import InvitationAnswers, OpenedInvitation
 from veltrix.features.invitations.schemas import InvitationAnswer
-from veltrix.foundation.records.invitations import companions_allowed
+from veltrix.features.invitations.store import companions_allowed
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import Operation, html_page
 from veltrix.foundation.web.problems import Problem

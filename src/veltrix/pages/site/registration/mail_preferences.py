@@ -20,7 +20,7 @@ from msgspec import Meta
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS, MESSAGES
 from veltrix.features.messaging.suppressions import address_hashes, suppressions_of
-from veltrix.features.organizers.privacy.news_consents import NewsConsents
+from veltrix.features.privacy.news_consents import NewsConsents
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.encoding.encryption import AddressHashes

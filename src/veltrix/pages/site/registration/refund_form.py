@@ -16,9 +16,9 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.statement import order_statement
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts, RefundAccountView, transfer_lines
 from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.formats.formatting.formats import mask_iban
 from veltrix.formats.formatting.formatter import Formatter
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
 from veltrix.pages.site.common.transferred_tickets import OrderPart
 
 

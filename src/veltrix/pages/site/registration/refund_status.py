@@ -9,7 +9,7 @@ from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.statement import PaymentLine, has_payments, holder_statement, statement_of
 from veltrix.features.payments.online.records import PaymentRecord
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.web.requests import HttpRequest
 

@@ -31,17 +31,17 @@ from veltrix.features.messaging.deliverability import DeliverabilityChecker, Del
 from veltrix.features.payments.online.lifecycle import OnlinePayments
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
+from veltrix.features.registrations.booked_occurrences import BookingLookup
+from veltrix.formats.formatting.email_typos import suggest_email_correction
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
 from veltrix.formats.wallets.device_detection import wallets_for_device
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
 from veltrix.foundation.commands.feature_interfaces import OnlineSales
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.waitlist_positions import WaitlistPositions
-from veltrix.foundation.schemas.email_typos import suggest_email_correction
 from veltrix.foundation.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.links import Links

@@ -20,13 +20,7 @@ from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import holder_statement
 from veltrix.features.payments.online.purchases import Purchases
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.series.bookings.bank_transfer import shared_transfer_view
-from veltrix.formats.formatting.bank_transfers import BankTransferView
-from veltrix.formats.formatting.formatter import Formatter
-from veltrix.formats.formatting.refund_terms import regular_terms
-from veltrix.formats.formatting.seat_labels import ticket_seats_label
-from veltrix.formats.texts import texts
-from veltrix.foundation.commands.booked_occurrences import (
+from veltrix.features.registrations.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
     OrderOccurrences,
@@ -35,6 +29,12 @@ from veltrix.foundation.commands.booked_occurrences import (
     refund_and_fee_if_cancelled,
     total_amount_due,
 )
+from veltrix.features.series.bookings.bank_transfer import shared_transfer_view
+from veltrix.formats.formatting.bank_transfers import BankTransferView
+from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.formatting.refund_terms import regular_terms
+from veltrix.formats.formatting.seat_labels import ticket_seats_label
+from veltrix.formats.texts import texts
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.pages import Pages

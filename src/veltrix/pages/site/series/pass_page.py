@@ -37,6 +37,7 @@ from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
+from veltrix.features.registrations.booked_occurrences import is_same_person
 from veltrix.features.series.occupancy import free_seats_for, places_left
 from veltrix.features.series.occurrence_generator import active_occurrences, upcoming_occurrences
 from veltrix.features.series.passes.gifts import holds_pass
@@ -51,7 +52,6 @@ from veltrix.formats.formatting.formats import (
 )
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.texts import texts
-from veltrix.foundation.commands.booked_occurrences import is_same_person
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.mail_limit import Allowance, MailLimit
 from veltrix.foundation.commands.settings import LiveSettings

@@ -20,10 +20,10 @@ from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.booked_occurrences import BookingLookup, is_same_person
 from veltrix.features.series.rebooking.offers import Rebookings
 from veltrix.features.series.rebooking.replacement import due_again_minor
 from veltrix.formats.texts import texts
-from veltrix.foundation.commands.booked_occurrences import BookingLookup, is_same_person
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.web.authorization import Audience

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from veltrix.domain import limits
 from veltrix.domain.slots.schedule import scheduled_for
+from veltrix.features.events.calendar_sequence import entry_identity, latest_sequence
 from veltrix.features.printing.typesetting import pdf_response, render_pdf
 from veltrix.formats.formatting.formats import format_event_time
 from veltrix.formats.formatting.ical import (
@@ -24,7 +25,6 @@ from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.formatting.schedules import list_days
 from veltrix.formats.formatting.venues import place_or_online
 from veltrix.formats.wallets.pass_content import WalletPassContent
-from veltrix.foundation.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.disconnects import cancel_on_disconnect

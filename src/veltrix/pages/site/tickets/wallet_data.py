@@ -6,9 +6,9 @@ export gets one `KeptWalletDevice` row for each wallet pass on each phone.
 
 from __future__ import annotations
 
-from veltrix.features.organizers.privacy.data_subject import DataSubject, SubjectEventData
-from veltrix.features.organizers.privacy.export_schemas import KeptWalletDevice, PersonExport
-from veltrix.features.organizers.privacy.stores import PersonalDataStore
+from veltrix.features.privacy.data_subject import DataSubject, SubjectEventData
+from veltrix.features.privacy.export_schemas import KeptWalletDevice, PersonExport
+from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.pages.site.tickets.wallet_updates import WalletPassSerial, WalletUpdates
 
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from veltrix.features.bulk.actions import BulkActionOperations
+from veltrix.features.bulk.job_operations import JobOperations
 from veltrix.features.door.cash_payments import DoorPaymentOperations
 from veltrix.features.door.checkin import CheckInOperations
 from veltrix.features.door.refunds import DoorRefundOperations
@@ -19,7 +21,6 @@ from veltrix.features.events.code_batches import AccessCodeOperations
 from veltrix.features.events.draw_files import DrawFileOperations
 from veltrix.features.events.operations import EventOperations
 from veltrix.features.events.parts import EventPartOperations
-from veltrix.features.events.plans import PlanOperations
 from veltrix.features.imports.operations import ImportOperations
 from veltrix.features.imports.run import Importer
 from veltrix.features.imports.seating_plans import SeatingPlanOperations
@@ -40,12 +41,9 @@ from veltrix.features.organizers.aliases import AliasChoice
 from veltrix.features.organizers.api_keys import ApiKeyOperations
 from veltrix.features.organizers.audit_log import AuditLogOperations
 from veltrix.features.organizers.branding import BrandingOperations
-from veltrix.features.organizers.bulk.actions import BulkActionOperations
-from veltrix.features.organizers.bulk.job_operations import JobOperations
 from veltrix.features.organizers.drafts import DraftOperations
 from veltrix.features.organizers.legal_texts import LegalTextOperations
 from veltrix.features.organizers.presentations import PresentationOperations
-from veltrix.features.organizers.privacy.data_export import PersonalDataExportOperations
 from veltrix.features.organizers.restores import PauseOperations
 from veltrix.features.organizers.short_links import ShortLinkOperations
 from veltrix.features.payments.bank.booking_payments import BookingTransferAllocator
@@ -71,11 +69,14 @@ from veltrix.features.payments.online.unaccounted_operations import UnaccountedO
 from veltrix.features.payments.online.webhook_monitor import WebhookMonitor
 from veltrix.features.payments.operations import ManualPaymentOperations
 from veltrix.features.payments.payment_operations import PaymentOperations
+from veltrix.features.planning.inputs import Setup
+from veltrix.features.planning.operations import PlanOperations
 from veltrix.features.printing.layouts import PrintLayouts
 from veltrix.features.printing.previews import PrintPreviewOperations
 from veltrix.features.printing.print_data import AttendeePrintData
 from veltrix.features.printing.print_operations import PrintOperations
 from veltrix.features.printing.report_files import ReportFileOperations
+from veltrix.features.privacy.data_export import PersonalDataExportOperations
 from veltrix.features.registrations.applications import ApplicationOperations
 from veltrix.features.registrations.attendance import AttendanceOperations
 from veltrix.features.registrations.history import HistoryOperations
@@ -92,7 +93,6 @@ from veltrix.features.series.revenue import SeriesRevenueOperations
 from veltrix.features.series.update_operations import SeriesUpdateOperations
 from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.foundation.jobs.files import JobFileOperations
-from veltrix.foundation.planning.inputs import Setup
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.event.posters import PosterOperations
 from veltrix.pages.site.event.public_series import PublicSeriesOperations

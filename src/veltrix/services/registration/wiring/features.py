@@ -10,14 +10,19 @@ from functools import partial
 from typing import Any
 
 from veltrix.domain import limits
+from veltrix.features.bulk.actions import BulkActions
+from veltrix.features.bulk.exports import ExportJobs
+from veltrix.features.bulk.job_reports import JobReports
+from veltrix.features.bulk.tags import TagChanges
+from veltrix.features.bulk.ticket_discontinuation import TicketDiscontinuation
 from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.ticket_list import DoorListOperations, DoorTicketReader
 from veltrix.features.events.draw_worker import DrawWorker
-from veltrix.features.events.measurements import Measurements
 from veltrix.features.events.seat_availability import SeatAvailability
 from veltrix.features.imports.jobs import ImportJobs
 from veltrix.features.imports.run import Importer
 from veltrix.features.invitations.added_tickets import AddedTickets
+from veltrix.features.invitations.links import InvitationLinks
 from veltrix.features.invoices.accounting_export import AccountingExport
 from veltrix.features.invoices.accounting_reader import BooksReader
 from veltrix.features.invoices.issuer import InvoiceDetailsOperations
@@ -26,16 +31,7 @@ from veltrix.features.invoices.operations import InvoiceOperations
 from veltrix.features.invoices.retention import InvoiceKeyRetention
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.bounces import BounceHandler
-from veltrix.features.organizers.bulk.actions import BulkActions
-from veltrix.features.organizers.bulk.day_operations import DayOperations
-from veltrix.features.organizers.bulk.exports import ExportJobs
-from veltrix.features.organizers.bulk.job_reports import JobReports
-from veltrix.features.organizers.bulk.rescheduling import RescheduleOperations
-from veltrix.features.organizers.bulk.slot_operations import SlotOperations
-from veltrix.features.organizers.bulk.tags import TagChanges
-from veltrix.features.organizers.bulk.ticket_discontinuation import TicketDiscontinuation
 from veltrix.features.organizers.images import ImageOperations
-from veltrix.features.organizers.privacy.answer_retention import AnswerRetention
 from veltrix.features.organizers.record_copies import RecordCopier
 from veltrix.features.organizers.websites import WebsiteOperations
 from veltrix.features.payments.bank.refund_files import RefundFiles
@@ -52,16 +48,20 @@ from veltrix.features.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.features.payments.online.unaccounted_work import UnaccountedWork
 from veltrix.features.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.features.payments.sales_pauses import SalesPauses
+from veltrix.features.planning.measurements import Measurements
 from veltrix.features.printing.designs import PrintDesigns
+from veltrix.features.privacy.answer_retention import AnswerRetention
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.corrections import CorrectionOperations
 from veltrix.features.registrations.exports import RegistrationExports
-from veltrix.features.registrations.invitation_links import InvitationLinks
 from veltrix.features.registrations.live.availability import SeatStreams
 from veltrix.features.registrations.live.changes import ChangeStreams
 from veltrix.features.registrations.live.queue_position import QueuePositionStreams
 from veltrix.features.registrations.register import InvoiceWishBuilder, RegisterHandler
 from veltrix.features.registrations.transfer_offers import TransferOfferOperations
+from veltrix.features.rescheduling.day_operations import DayOperations
+from veltrix.features.rescheduling.operations import RescheduleOperations
+from veltrix.features.rescheduling.slot_operations import SlotOperations
 from veltrix.features.series.bookings.booking_actions import BookingActions
 from veltrix.features.series.bookings.coordinator import BookingCoordinator
 from veltrix.features.series.bookings.email_sync import EmailSync

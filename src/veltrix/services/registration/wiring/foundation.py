@@ -13,6 +13,7 @@ from functools import partial
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.door.access import DoorDevices
+from veltrix.features.invitations.store import InvitationStore
 from veltrix.features.invoices.bills import Bills
 from veltrix.features.invoices.cancelled_events import CancelledEvents
 from veltrix.features.invoices.number_prefixes import InvoicePrefixOperations
@@ -26,10 +27,14 @@ from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.features.messaging.combined_mails import CombinedMails
 from veltrix.features.messaging.deliverability import DeliverabilityChecker
 from veltrix.features.messaging.direct_mails import DirectMailer
+from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.mail_state import MailStates
-from veltrix.features.organizers.privacy.key_rotation import KeyRotation
+from veltrix.features.messaging.message_barriers import MessageBarrierStore
+from veltrix.features.organizers.legal_text_store import LegalTextStore
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts
 from veltrix.features.payments.bank.refund_file_records import RefundFileStore
+from veltrix.features.payments.bank.statement_times import StatementTimeStore
 from veltrix.features.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.features.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.features.payments.online.accounts import AccountStore
@@ -38,6 +43,8 @@ from veltrix.features.payments.online.records import payment_records
 from veltrix.features.payments.online.test_mode_provider import TEST_MODE_PROVIDER, BuiltInTestProvider
 from veltrix.features.payments.online.unaccounted import UnaccountedStore
 from veltrix.features.payments.personal_records import bank_records
+from veltrix.features.privacy.key_rotation import KeyRotation
+from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.features.registrations.bounced_mail import BouncedMail
 from veltrix.features.registrations.live.queue_position import WatchersByPartition
 from veltrix.features.registrations.order_rows.reader import OrderRows
@@ -48,7 +55,6 @@ from veltrix.features.registrations.rows import RegistrationRows
 from veltrix.features.registrations.text_search import TextSearch
 from veltrix.features.series.passes.visits import VisitStore
 from veltrix.features.series.records import SeriesStore
-from veltrix.foundation.commands.booked_occurrences import BookingLookup
 from veltrix.foundation.commands.cache_updates import CacheUpdates
 from veltrix.foundation.commands.code_lookup import AccessCodeLookup
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
@@ -75,17 +81,11 @@ from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.records.change_log import RecordChangeLog
 from veltrix.foundation.records.creators import Creators
 from veltrix.foundation.records.idempotency import IdempotencyKeys
-from veltrix.foundation.records.invitations import InvitationStore
-from veltrix.foundation.records.legal_texts import LegalTextStore
 from veltrix.foundation.records.locks import Locks
-from veltrix.foundation.records.mail_accounts import MailAccountStore
-from veltrix.foundation.records.message_barriers import MessageBarrierStore
 from veltrix.foundation.records.notes import NoteStore
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.record_webhooks import RecordWebhooks
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
 from veltrix.foundation.records.restores import RestoreStore
-from veltrix.foundation.records.statement_times import StatementTimeStore
 from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.foundation.web.event_streams import StreamHub

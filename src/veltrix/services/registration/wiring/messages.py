@@ -5,7 +5,7 @@ from __future__ import annotations
 from veltrix.features.messaging.message_sending import MessageSender
 from veltrix.features.messaging.past_attendees import PastAttendees
 from veltrix.features.messaging.series_recipients import SeriesRecipients
-from veltrix.features.organizers.privacy.news_consents import NewsConsents
+from veltrix.features.privacy.news_consents import NewsConsents
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.services.registration.wiring.foundation import Foundation
 

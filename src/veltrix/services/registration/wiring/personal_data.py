@@ -5,20 +5,20 @@ from __future__ import annotations
 from veltrix.features.answer_files.personal_data import AnswerFileData
 from veltrix.features.invitations.personal_data import InvitationData
 from veltrix.features.invoices.personal_data import InvoiceData
-from veltrix.features.organizers.privacy.erasure_scope import ErasureScopeFinder
-from veltrix.features.organizers.privacy.erasures import ErasureOperations
-from veltrix.features.organizers.privacy.stores import (
-    DirectMailData,
-    MessageData,
-    NoteData,
-    PersonalDataStore,
-    TemporaryFileData,
-)
 from veltrix.features.payments.personal_data import (
     BankAccountData,
     PaymentData,
     UnaccountedPaymentData,
     UnmatchedPaymentData,
+)
+from veltrix.features.privacy.erasure_scope import ErasureScopeFinder
+from veltrix.features.privacy.erasures import ErasureOperations
+from veltrix.features.privacy.stores import (
+    DirectMailData,
+    MessageData,
+    NoteData,
+    PersonalDataStore,
+    TemporaryFileData,
 )
 from veltrix.pages.site.tickets.wallet_data import WalletData
 from veltrix.services.registration.wiring.features import Features

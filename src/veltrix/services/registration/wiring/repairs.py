@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from veltrix.features.invoices.postponement_repair import PostponementRepair
+from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.features.organizers.code_repairs import CodeRepairs
 from veltrix.features.series.date_follower import DateFollower
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.jobs.stalls import WorkKind
-from veltrix.foundation.jobs.update_repairs import UpdateRepair
 from veltrix.foundation.records.store import RecordStore
 from veltrix.services.registration.wiring.foundation import Foundation
 

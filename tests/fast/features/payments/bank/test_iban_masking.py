@@ -9,8 +9,8 @@ from tests.support.console.browsing import running_console
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, STATEMENT, RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from veltrix.formats.formatting.formats import format_iban
-from veltrix.foundation.schemas.iban_masking import mask_ibans_in
 from veltrix.ports.members import Role
+from veltrix.services.registration.iban_masking import mask_ibans_in
 
 pytestmark = pytest.mark.extended
 

@@ -13,12 +13,12 @@ import pytest
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import OWN_IBAN, TRANSFER_PAYMENT
 from tests.support.platform import running_platform
+from veltrix.features.payments.bank.refund_account_store import BankAccount
 from veltrix.features.payments.bank.statements.reader import (
     ParsedStatement,
     StatementParseParams,
     read_bank_file,
 )
-from veltrix.foundation.records.refund_accounts import BankAccount
 
 STATEMENT_OWNER_IBAN, SECOND_IBAN = "AT611904300234573201", "NL91ABNA0417164300"
 CAMT = """<Document><BkToCstmrStmt><Stmt><Acct><Id><IBAN>{own}</IBAN></Id></Acct>

@@ -22,13 +22,13 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from tests.support.site.order_page import amounts_by_kind, main_text
 from veltrix.domain.money.orders import order_of
+from veltrix.features.payments.bank.refund_account_store import BankAccount, EnteredAccount
 from veltrix.features.payments.bank.sepa import (
     SepaCreditTransfer,
     SepaDebtorAccount,
     credit_transfers,
     sepa_text,
 )
-from veltrix.foundation.records.refund_accounts import BankAccount, EnteredAccount
 from veltrix.foundation.schemas.payment_methods import is_sepa
 from veltrix.ports.errors import Unavailable
 

@@ -22,7 +22,7 @@ from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.priced_dates import PRICED, balances
 from veltrix.domain import limits
 from veltrix.domain.statement import statement_of
-from veltrix.foundation.records.refund_accounts import RefundAccountStore
+from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.ports.errors import Unavailable
 
 ADA = "Ada Example,DE89370400440532013000"

@@ -21,7 +21,7 @@ from veltrix.features.payments.bank.statements.reader import (
     read_bank_file,
     read_bank_file_columns,
 )
-from veltrix.foundation.spreadsheets.reader_protocol import FileOverview
+from veltrix.foundation.spreadsheets.file_overview import FileOverview
 
 EVENT = "evt_" + "a" * 32
 ADA_REFERENCE, BOB_REFERENCE = (

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from tests.support.console.browsing import running_console
-from veltrix.features.organizers.bulk.job_operations import JobOut, JobPage
+from veltrix.features.bulk.job_operations import JobOut, JobPage
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest

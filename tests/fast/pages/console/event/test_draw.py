@@ -20,9 +20,9 @@ from tests.support.draws import OPEN_FOR_MS, draw_body, open_draw
 from tests.support.planning import CALIBRATION
 from tests.support.platform import EVENT, FAST_SETTINGS
 from veltrix.domain.draws.protocol import short_entry
+from veltrix.features.planning.store import save_calibration
 from veltrix.formats.encoding.wire import rfc3339
 from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
-from veltrix.foundation.planning.store import save_calibration
 from veltrix.ports.members import Role
 
 

@@ -15,13 +15,13 @@ from tests.support.console.calibrator import BlockingCalibrator
 from tests.support.messaging.accounts import mail_account_harness
 from tests.support.planning import CALIBRATION, SETUP
 from tests.support.platform import order_body
+from veltrix.features.planning.inputs import DrawState, Recovery, Situation, Tls
+from veltrix.features.planning.prediction import predict
+from veltrix.features.planning.results import ChangeKind, Resource, TroubleKind
+from veltrix.features.planning.schemas import Estimate, MeasurementStatus, PlanOut, prediction_out
+from veltrix.features.planning.store import save_calibration
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
-from veltrix.foundation.planning.inputs import DrawState, Recovery, Situation, Tls
-from veltrix.foundation.planning.prediction import predict
-from veltrix.foundation.planning.results import ChangeKind, Resource, TroubleKind
-from veltrix.foundation.planning.store import save_calibration
-from veltrix.foundation.schemas.plans import Estimate, MeasurementStatus, PlanOut, prediction_out
 from veltrix.pages.console.event.plan_view import PredictionPresenter
 from veltrix.ports.members import Role
 

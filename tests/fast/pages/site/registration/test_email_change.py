@@ -19,7 +19,7 @@ from tests.support.site.my_tickets import wait_for_ticket_mails
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
 from veltrix.features.messaging.suppressions import email_hashes
-from veltrix.foundation.schemas.email_typos import suggest_email_correction
+from veltrix.formats.formatting.email_typos import suggest_email_correction
 from veltrix.ports.notification.admin_actions import Progress
 from veltrix.ports.notification.notices import EMAIL, FAILED, NoticeStatus, Result
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression

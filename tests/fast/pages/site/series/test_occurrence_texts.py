@@ -27,8 +27,8 @@ from tests.support.series.passes import buy_pass, create_pass_sale, post_as_hold
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.order_page import amounts_by_kind
+from veltrix.features.registrations.booked_occurrences import decrypt_contact
 from veltrix.formats.encoding.encryption import DateBefore
-from veltrix.foundation.commands.booked_occurrences import decrypt_contact
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 

@@ -23,7 +23,7 @@ from veltrix.features.payments.bank.statements.transactions import (
     StatementRow,
 )
 from veltrix.foundation.spreadsheets.csv_reader import decode
-from veltrix.foundation.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
+from veltrix.foundation.spreadsheets.file_overview import ReaderFault, UnreadableFile
 
 _UTF_16_BOMS: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
 _BOOKED_STATUSES: Final = ("", "BOOK")

@@ -37,7 +37,7 @@ from veltrix.features.payments.bank.statements.transactions import (
 from veltrix.formats.formatting.name_matching import fold_name, fold_with_umlauts, name_key
 from veltrix.foundation.spreadsheets.cells import cell_at, column_letters
 from veltrix.foundation.spreadsheets.csv_reader import decode, read_delimited
-from veltrix.foundation.spreadsheets.reader_protocol import (
+from veltrix.foundation.spreadsheets.file_overview import (
     FileOverview,
     FileReport,
     ReaderFault,

@@ -30,7 +30,7 @@ from veltrix.features.payments.bank.statements.transactions import (
 from veltrix.formats.formatting.date_parsing import DateColumn, DayMonth
 from veltrix.formats.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.foundation.spreadsheets.cells import column_index
-from veltrix.foundation.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
+from veltrix.foundation.spreadsheets.file_overview import ReaderFault, UnreadableFile
 from veltrix.foundation.spreadsheets.workbook_reader import NumberCell
 
 Row = Sequence[str]

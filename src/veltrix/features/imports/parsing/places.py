@@ -1,0 +1,88 @@
+"""Finds the reserved seats (field `spot`) and time slots that the cells of an imported list name."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Final
+
+from veltrix.features.imports.parsing.attendance import SHOWN_CHARS
+from veltrix.features.imports.parsing.reader_protocol import ReadOptions
+from veltrix.formats.formatting.date_parsing import parse_clock
+from veltrix.formats.formatting.name_matching import fold_name
+from veltrix.formats.formatting.pasted_text import plain_text
+from veltrix.foundation.spreadsheets.file_overview import ReaderFault
+
+_LABELS: Final = frozenset({"row", "seat", "reihe", "platz", "rang", "place"})
+_ISO_DAY: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt ]")
+
+
+class PlaceNames:
+    """Resolves seat names and times, as people write them, to the event's seat keys and slot keys."""
+
+    def __init__(self, options: ReadOptions) -> None:
+        self._slots = options.slots
+        self._seats = defaultdict[tuple[str, ...], set[str]](set)
+        for key in options.spots:
+            # A seat can be named by its full key ("Stalls/A/9"), or without the section ("A 9").
+            for name in key, " ".join(key.split("/")[-2:]):
+                self._seats[_words(name)].add(key)
+
+    def find(self, type_key: str, cells: Mapping[str, str], warnings: list[ReaderFault]) -> dict[str, str]:
+        """Return the seat key (`spot`) and slot key (`slot`) named in one ticket's cells.
+
+        An unknown or ambiguous name is omitted, and reported in `warnings`.
+        """
+        matching_keys, resolved = {}, {}
+        # First collect the keys that each cell could mean, by (field, text of the cell).
+        if cells["spot"]:
+            name = " ".join(filter(None, map(cells.get, ("section", "row", "spot"))))
+            matching_keys["spot", name] = self._seats[_words(name)]
+        if cells["slot"] and (slots := self._slots.get(type_key)):
+            # A cell has a slot's key, its start ("2031-10-04T14:00"), or only the part after the date.
+            time = _local_time(cells["slot"])
+            matching_keys["slot", cells["slot"]] = {
+                key
+                for key, iso_start in slots.items()
+                if key == cells["slot"] or time in (iso_start, iso_start[10:])
+            }
+        for (field, name), keys in matching_keys.items():
+            # Accept an exact key, or else the only match.
+            if name in keys or len(keys) == 1:
+                resolved[field] = name if name in keys else min(keys)
+            else:
+                fault = "unknown_spot" if field == "spot" else "unknown_slot"
+                warnings.append(ReaderFault(f"/{field}", fault, {"given": name[:SHOWN_CHARS]}))
+        return resolved
+
+
+def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
+    """Return the cells for ticket `index` of a row with `count` tickets and add-ons, by splitting cells that
+    list one value per ticket.
+
+    A single time slot applies to all tickets.
+    """
+    result = {"number": str(index + 1), **cells}
+    for field in "spot", "slot", "addon_to", "price_minor":
+        text = cells.get(field, "")
+        values = text.split(";" if ";" in text else ",", count - 1)
+        default = text if field == "slot" else ""
+        result[field] = values[index].strip() if index < len(values) else default
+    return result
+
+
+def _words(name: str) -> tuple[str, ...]:
+    """Normalize a seat name to words, so that `A9`, `/A/09` and `Row A, seat 9` are equal."""
+    return tuple(
+        word.lstrip("0")
+        for word in re.findall(r"\d+|[^\W\d]+", fold_name(plain_text(name)))
+        if word not in _LABELS
+    )
+
+
+def _local_time(text: str) -> str | None:
+    """Parse a time as `2031-10-04T14:00`, or as `T14:00` if the text has no date."""
+    day = _ISO_DAY.match(text)
+    clock = None if text.isdecimal() else parse_clock(text[day.end() :] if day else text)
+    return None if clock is None else f"{day[1] if day else ''}T{clock:%H:%M}"

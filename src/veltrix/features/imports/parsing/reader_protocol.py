@@ -1,0 +1,111 @@
+"""The messages between an import and the separate process that parses its file (`list_reader.py`), one JSON
+value per line."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from veltrix.domain.orders.registration import Arrangement
+from veltrix.foundation.spreadsheets.file_overview import ChosenStatus, FileReport, ReaderFault
+
+PLACE_FIELDS: Final = frozenset({"section", "row", "spot", "slot", "addon_to", "price_minor"})
+"""The fields for a ticket's seat, time slot and chosen price, and for an add-on's ticket."""
+
+
+class Guess(StrEnum):
+    """How the status, payment and party size columns of a hand-made list are detected: not at all, by
+    their headings, or by their cells too.
+    """
+
+    NONE = "none"
+    HEADINGS = "headings"
+    CELLS = "cells"
+
+
+class ImportQuestion(msgspec.Struct):
+    """A form question, with all labels that may name it or one of its choices. `of_seats`: it is asked for
+    each ticket."""
+
+    key: str
+    kind: str
+    of_seats: bool = False
+    labels: list[str] = []
+    choices: dict[str, list[str]] = {}
+
+
+class ReadOptions(msgspec.Struct):
+    """The event's data and the organizer's choices, which the reader process needs to parse a file."""
+
+    categories: dict[str, list[str]]
+    """The titles of each ticket type, by key."""
+    questions: list[ImportQuestion]
+    rows_max: int
+    charset: str = ""
+    """The declared encoding."""
+    unknown_columns: str = ""
+    """`refuse`, `ignore`, or empty to refuse unknown columns only in the API's own CSV format."""
+    columns: dict[str, str] = {}
+    """The field for each column letter, if the organizer chose a mapping."""
+    category: str = ""
+    """The ticket type for rows that do not name one."""
+    addons: dict[str, list[str]] = {}
+    """The ticket types for which each add-on is available; an empty list means all."""
+    starts: str = ""
+    """The day of the event."""
+    dates: str = ""
+    """`day_first` or `month_first`, if the organizer specified the date order."""
+    tickets: dict[str, str] = {}
+    """The ticket type that the organizer chose for each ticket name in the file; "" skips its rows."""
+    arrangement: Arrangement | None = None
+    """How orders are paid if their rows have no payment information."""
+    reregister_cancelled: bool = False
+    """Whether people who cancelled are imported too."""
+    seats_max: int = 1
+    """The most tickets per registration. Larger orders are split."""
+    prices: dict[str, Decimal] = {}
+    """The price of each ticket type, in major currency units."""
+    open_prices: list[str] = []
+    """The ticket types whose buyers choose the price."""
+    statuses: dict[str, ChosenStatus] = {}
+    guess: Guess = Guess.HEADINGS
+    spots: list[str] = []
+    """The seat keys of the seating plan."""
+    slots: dict[str, dict[str, str]] = {}
+    """The local start of each time slot, by ticket type and slot key."""
+    place_fields: list[str] = []
+    """The members of `PLACE_FIELDS` that the event uses."""
+    file_fields: list[str] = []
+    """The fields of file upload questions. They are ignored, because a list has only file names."""
+
+
+class ResultHeader(msgspec.Struct):
+    """The first line of the result: how the file was interpreted, or why it cannot be used."""
+
+    file: FileReport
+    faults: list[ReaderFault] = []
+
+
+class ParsedRow(msgspec.Struct):
+    """A row as a registration request body.
+
+    `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_categories`: texts that
+    match no ticket type. In a re-imported export, `registration` is the row's registration id, and
+    `ended` whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
+    `amount_paid`: what was paid elsewhere, in major units, if the list states it.
+    """
+
+    row: int
+    sheet_row: int
+    body: msgspec.Raw = msgspec.Raw(b"null")
+    faults: list[ReaderFault] = []
+    unknown_categories: list[str] = []
+    registration: str = ""
+    ended: bool = False
+    left_out: ReaderFault | None = None
+    warnings: list[ReaderFault] = []
+    arrangement: Arrangement | None = None
+    amount_paid: Decimal = Decimal()
