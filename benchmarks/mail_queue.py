@@ -46,6 +46,7 @@ from veltrix.domain.commands import CancelEvent
 from veltrix.domain.events.event import PoolSpec
 from veltrix.ports.notification.channel import Attempt, Mail
 from veltrix.ports.notification.notices import Notices, NoticeStatus, PlannedNotices
+from veltrix.services.notification import fanout
 from veltrix.services.notification.service import NotificationService
 
 SHORT_QUEUE = 2_000
@@ -120,10 +121,10 @@ class Queue:
 
     async def add(self, count: int) -> None:
         end = self.added + count
-        for start in range(self.added, end, limits.FAN_OUT_PAGE):
+        for start in range(self.added, end, fanout.FAN_OUT_PAGE):
             page = (
                 replace(notice(seq, f"person{seq}"), organizer=f"org{seq % ORGANIZERS}", kind="event_changed")
-                for seq in range(start, min(start + limits.FAN_OUT_PAGE, end))
+                for seq in range(start, min(start + fanout.FAN_OUT_PAGE, end))
             )
             await enqueue_notices(self.store, *page)
         self.added = end

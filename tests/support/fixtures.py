@@ -19,6 +19,7 @@ def nothing_is_cached(monkeypatch):
 @pytest.fixture
 def frequent_polls(monkeypatch):
     """Make the background workers poll for work every 10 ms."""
-    for name in ("JOB_POLL_S", "ACTION_POLL_S", "NOTICE_POLL_S"):
-        monkeypatch.setattr(limits, name, 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.services.notification.admin_actions.ACTION_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.services.notification.dispatcher.NOTICE_POLL_S", 0.01)
     monkeypatch.setattr(message_sending, "_PAUSE_MS", 10)

@@ -16,8 +16,9 @@ import msgspec
 from veltrix.adapters.outbound.addresses import AddressPolicy
 from veltrix.adapters.outbound.client import HttpClient, NoResponse, NotSent
 from veltrix.adapters.outbound.route import DIRECT, Route
-from veltrix.domain import limits
 from veltrix.ports.notification.accounts import AccountFault, MicrosoftApp, NoToken
+
+_MAIL_TOKEN_MAX_BYTES: Final = 32 * 1024
 
 _SCOPE: Final = "https://outlook.office365.com/.default"
 _FORM: Final = {"Content-Type": "application/x-www-form-urlencoded"}
@@ -62,7 +63,7 @@ class MicrosoftTokens:
         self._renew_s = 0.0
 
     async def _request(self) -> _Token:
-        client = HttpClient(self._allowed, self._route, body_max_bytes=limits.MAIL_TOKEN_MAX_BYTES)
+        client = HttpClient(self._allowed, self._route, body_max_bytes=_MAIL_TOKEN_MAX_BYTES)
         try:
             response = await client.request("POST", self._url, _FORM, urlencode(self._form).encode())
             if response.status in _REFUSED:

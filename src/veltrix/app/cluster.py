@@ -12,6 +12,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack, closing
 from dataclasses import dataclass
+from typing import Final
 
 from veltrix.app.clocks import ClusterClock
 from veltrix.app.cluster_services.common import ServiceProcess
@@ -28,8 +29,9 @@ from veltrix.app.telemetry import (
     watch_certificates,
 )
 from veltrix.config import Config
-from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
+
+_OPERATIONS_BACKLOG: Final = 128  # the listen backlog of the port for metrics and health checks
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +82,7 @@ async def run(
     build = _import_builder(kind)
     is_api = kind is ServiceKind.REGISTRATION
     section = config.http if is_api else config.operations
-    backlog = config.http.backlog if is_api else limits.OPERATIONS_BACKLOG
+    backlog = config.http.backlog if is_api else _OPERATIONS_BACKLOG
     clock = ClusterClock()
     metrics = metrics_of(kind.value, clock)
     operations = OperationsApp(Status(State.STARTING), metrics)

@@ -25,6 +25,12 @@ _EVICTION_FRACTION: Final = 0.05  # of the limit; evicted at once, because findi
 # How long to skip the search for idle connections after it has found none.
 _EVICTION_PAUSE_S: Final = 0.1
 _REFUSED_IDLE_S: Final = 5.0
+_FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too
+_FILES_RESERVED_SHARE: Final = 0.1  # a further share of file descriptors that connections may not use
+_CONNECTIONS_REFUSED_MAX: Final = 32  # these still get an answer, further ones are closed at once
+_CONNECTION_SWEEP_S: Final = 2.0
+_CONNECTIONS_QUIET_S: Final = 300.0  # the warning about dropped connections ends after so long without one
+_SLOW_CLIENTS_REPORT_MIN: Final = 10  # fewer slow clients cause no warning
 _DIAGNOSES: Final = {
     "full": (
         "all connections that the open-file limit allows are taken: idle ones are closed, new ones get 503",
@@ -59,7 +65,7 @@ class ConnectionLimits:
     proxy_idle_s: float = limits.PROXY_IDLE_S
     unread_s: float = limits.CONNECTION_UNREAD_S
     """How long a client may go without reading any of its pending response."""
-    sweep_s: float = limits.CONNECTION_SWEEP_S
+    sweep_s: float = _CONNECTION_SWEEP_S
     """The interval between checks of these timeouts."""
 
     @classmethod
@@ -80,7 +86,7 @@ def max_connections(files: int | None) -> int:
     """Return the connection limit, reserving some descriptors for databases, mail and webhooks."""
     if files is None:
         return limits.CONNECTIONS_MAX
-    reserved = min(files // 2, limits.FILES_OF_PROCESS + int(files * limits.FILES_RESERVED_SHARE))
+    reserved = min(files // 2, _FILES_OF_PROCESS + int(files * _FILES_RESERVED_SHARE))
     return max(1, min(limits.CONNECTIONS_MAX, files - reserved))
 
 
@@ -178,7 +184,7 @@ class Connections:
 
     def _refuse(self, connection: Connection, reason: str, problem: str) -> None:
         self._count(reason)
-        if self._refused_count >= limits.CONNECTIONS_REFUSED_MAX:
+        if self._refused_count >= _CONNECTIONS_REFUSED_MAX:
             self.closed(connection)
             connection.transport.abort()
             return
@@ -273,7 +279,7 @@ class _LimitReporter:
     def __init__(self, reason: str) -> None:
         self._reason = reason
         # A few slow clients are normal, and cause no warning.
-        self._threshold = limits.SLOW_CLIENTS_REPORT_MIN if reason == "slow" else 1
+        self._threshold = _SLOW_CLIENTS_REPORT_MIN if reason == "slow" else 1
         self._count = 0
         self._last_s = 0.0
         self.is_reported = False
@@ -288,7 +294,7 @@ class _LimitReporter:
 
     def reset_if_quiet(self, now_s: float) -> None:
         """Reset the count after some minutes without closed or refused connections."""
-        if self._count and now_s - self._last_s > limits.CONNECTIONS_QUIET_S:
+        if self._count and now_s - self._last_s > _CONNECTIONS_QUIET_S:
             if self.is_reported:
                 _log.info("works_again", after="connections_limited", reason=self._reason, tries=self._count)
             self._count, self.is_reported = 0, False

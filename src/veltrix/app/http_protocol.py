@@ -24,6 +24,9 @@ from veltrix.domain import limits
 from veltrix.foundation.web.requests import CLIENT_CLOSED
 from veltrix.foundation.web.shared_content import REPEATABLE, Repeat
 
+_CONNECTION_LINGER_S: Final = 5.0  # clients that still send read their answer meanwhile
+_FINISHED_FILES_MAX: Final = 64  # responses that the HTTP protocol keeps to repeat them
+
 _STATUS_LINES: Final = {
     status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n".encode() for status in HTTPStatus
 }
@@ -234,7 +237,7 @@ class StaticResponseCache:
 
     def store(self, scope: Scope, response: bytes, new_trace_id: Repeat, server_headers: object) -> None:
         """Cache a response, split at its trace id so that `find` can insert a new one."""
-        if server_headers != self._server_headers or len(self._responses) >= limits.FINISHED_FILES_MAX:
+        if server_headers != self._server_headers or len(self._responses) >= _FINISHED_FILES_MAX:
             self._server_headers, self._responses = server_headers, {}
         key = self._key(scope, dict(scope["headers"]))
         self._responses[key] = _TRACE_ID.split(response, maxsplit=1), new_trace_id
@@ -489,4 +492,4 @@ class HttpProtocol(asyncio.Protocol):
         self._pipelined.clear()
         self.transport.write_eof()
         self.resume_reading()
-        self._loop.call_later(limits.CONNECTION_LINGER_S, self.transport.close)
+        self._loop.call_later(_CONNECTION_LINGER_S, self.transport.close)

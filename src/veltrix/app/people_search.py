@@ -30,6 +30,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 
 _LENGTH_BYTES: Final = 8
+_SEARCH_TIMEOUT_S: Final = 20.0
 
 
 class PeopleSearchProcess:
@@ -63,7 +64,7 @@ class PeopleSearchProcess:
     async def _call(self, method: str, *arguments: object) -> object:
         async with self._lock:
             try:
-                async with asyncio.timeout(limits.SEARCH_TIMEOUT_S):
+                async with asyncio.timeout(_SEARCH_TIMEOUT_S):
                     result, failure = await self._exchange(_message((method, arguments)))
             except (OSError, EOFError, pickle.UnpicklingError) as error:
                 await self._kill()

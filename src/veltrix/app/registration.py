@@ -10,7 +10,7 @@ import os
 import sys
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from veltrix.adapters.calibrator import CommandCalibrator
 from veltrix.adapters.drand.relays import DrandRelays
@@ -25,7 +25,6 @@ from veltrix.app.service_settings import (
 )
 from veltrix.config import Config
 from veltrix.config.model import ENVIRONMENT_PREFIX, FILE_VARIABLE, SETTINGS
-from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.foundation.commands.settings import Settings
 from veltrix.observability.metrics import Metrics
@@ -37,6 +36,8 @@ from veltrix.ports.registration import ConsolePorts, Ports
 
 if TYPE_CHECKING:
     from veltrix.services.registration.service import RegistrationService
+
+_SPREADSHEET_TASKS: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +78,7 @@ def build_registration_service(
     externals = Externals(
         ports=ports,
         signer=ports.signer,
-        isolation=Processes(limits.SPREADSHEET_TASKS),  # runs tasks in separate worker processes
+        isolation=Processes(_SPREADSHEET_TASKS),  # runs tasks in separate worker processes
         meters=metrics,
         tracer=tracer,
         payment_providers=providers,

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from veltrix.adapters.sqlite import DataDirectoryLock
 from veltrix.adapters.sqlite.database import check_space, check_version
@@ -31,6 +31,8 @@ from veltrix.ports.errors import Unavailable
 
 if TYPE_CHECKING:
     from veltrix.app.embedded import Platform
+
+_NOTICE_PROCESS_FROM: Final = 2  # from this many HTTP processes, notices get their own process
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +104,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         lock.publish(config.http.url(port), config.http.local_url(port))
         http_process_count = http_processes_of(config.http)
         # With enough HTTP processes, mails and webhooks also get a process of their own.
-        notice_process = NoticeProcess() if http_process_count >= limits.NOTICE_PROCESS_FROM else None
+        notice_process = NoticeProcess() if http_process_count >= _NOTICE_PROCESS_FROM else None
         http_processes = (
             HttpProcesses(listener, http_process_count, config.data.directory, notice_process)
             if http_process_count

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from veltrix.ops.setup.server.steps import Step
     from veltrix.pages.console.common.sessions import SignIns
 
+_SETUP_CERTIFICATE_WAIT_S: Final = 60
+_SETUP_PROBE_PAUSE_S: Final = 3.0
+
 _HOST_NAME: Final = re.compile(r"([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z][a-z0-9-]+")
 
 
@@ -105,14 +108,13 @@ def _wait_for_public_address(config: Config) -> str:
     import asyncio
 
     from veltrix.app.problems.public_address import probe_public_address, public_address_checks
-    from veltrix.domain import limits
 
     if not public_address_checks(config):
         return ""
-    typer.secho(f"Wait up to {limits.SETUP_CERTIFICATE_WAIT_S} s for {config.http.url()}", bold=True)
-    deadline_s = time.monotonic() + limits.SETUP_CERTIFICATE_WAIT_S
+    typer.secho(f"Wait up to {_SETUP_CERTIFICATE_WAIT_S} s for {config.http.url()}", bold=True)
+    deadline_s = time.monotonic() + _SETUP_CERTIFICATE_WAIT_S
     while (fault := asyncio.run(probe_public_address(config))) and time.monotonic() < deadline_s:
-        time.sleep(limits.SETUP_PROBE_PAUSE_S)
+        time.sleep(_SETUP_PROBE_PAUSE_S)
     return fault
 
 

@@ -1,8 +1,8 @@
-"""All limits of Veltrix, with the unit in each name, and the relations between them.
+"""The limits that users meet, that depend on each other, or that several modules share.
 
-Limits that operators can change have their default here and are read through `veltrix.config`; the others are
-constants. `check_relations` runs when this module is imported, so that a contradiction stops the process at
-once.
+Any other constant is in the module that uses it. Limits that operators can change have their default here and
+are read through `veltrix.config`. `check_relations` runs when this module is imported, so that a
+contradiction stops the process at once.
 """
 
 from __future__ import annotations
@@ -12,253 +12,45 @@ from typing import Final
 DAY_MS: Final = 24 * 3_600_000
 """The unit of limits in days."""
 
-# -- one request ---------------------------------------------------------------------------------
+# -- requests ------------------------------------------------------------------------------------
 BODY_MAX_BYTES: Final = 64 * 1024
-IMPORT_MAX_BYTES: Final = 64 * 1024 * 1024
-IMPORT_MAX_ROWS: Final = 100_000
-IMPORT_IN_FLIGHT: Final = 256  # commands of an import that await their decision at once
-IMPORT_STATUSES_MAX: Final = 40  # distinct values that the organizer can map
-IMPORT_GUESS_ROWS: Final = 200  # rows sampled to detect a column's meaning
-IMPORT_TICKET_NAMES_MAX: Final = 100  # distinct values that the organizer can map
-IMPORT_TICKET_NAME_MAX_CHARS: Final = 200
 HEADER_VALUE_MAX_CHARS: Final = 256
 PUBLIC_KEY_MIN_BITS: Final = 128  # of an Idempotency-Key from a public client, so that it is unguessable
 WAIT_DEFAULT_S: Final = 10.0  # how long a request waits for its decision before it gets a 202
 WAIT_MAX_S: Final = 60.0
-UNKNOWN_APPEND_WAIT_S: Final = 0.5  # for a reply that shows that a timed-out append has succeeded
 PAGE_DEFAULT_ROWS: Final = 50
-GOOGLE_TOKEN_MAX_CHARS: Final = 1_800  # longer ones may not fit the address bar
-PHONES_PER_PASS_MAX: Final = 10  # devices notified of a wallet pass's changes
-PASSES_PER_PHONE_MAX: Final = 200
-WALLET_UPDATES_AT_ONCE: Final = 20
-FAULTS_MAX: Final = 50  # validation errors in one response
 PAGE_MAX_ROWS: Final = 500
-
-# -- what a process holds ------------------------------------------------------------------------
-INTAKE_WAIT_MAX_S: Final = 10.0  # then a queued request starts, whatever its priority
+FAULTS_MAX: Final = 50  # validation errors in one response
+DETAIL_MAX_CHARS: Final = 500
+PASTED_VALUE_MAX_CHARS: Final = 200
+"""The length of a pasted amount, IBAN, BIC, colour or code, including surrounding text."""
+FORM_FIELDS_MAX: Final = 5_000
+FORM_HELD_MAX_S: Final = 45.0  # two failovers of the database; many proxies give up after 60 s
+FORM_HELD_MAX_BYTES: Final = 3 * BODY_MAX_BYTES  # percent-encoded; a larger body stays in its socket
+IDEMPOTENCY_KEY_DAYS: Final = 30
+PUBLIC_IDEMPOTENCY_KEY_DAYS: Final = 1  # without an API key
+UPLOAD_TIMEOUT_S: Final = 600.0
+UPLOAD_FIELDS_MAX: Final = 1_000
+FACTS_CURSOR_MAX_CHARS: Final = 6_000
 HELD_REQUESTS_MAX: Final = 20_000  # requests that wait for their decision; further ones get a 202
-FEED_QUEUE_MAX_BATCHES: Final = 256
 STREAM_CLIENTS_MAX: Final = 20_000  # clients of server-sent event streams
 STREAM_HEARTBEAT_S: Final = 15.0
-STREAM_COALESCE_S: Final = 0.2  # changes within this time are sent as one update
-STREAM_FACTS_KEPT: Final = 512  # the latest facts that a stream keeps in memory
 STREAM_RESUME_FACTS_MAX: Final = 20_000
 RATE_PER_ADDRESS_PER_S: Final = 10_000  # requests from one IP address
 RATE_BURST_PER_ADDRESS: Final = 50_000
 RATE_ADDRESSES_MAX: Final = 100_000
-EARLIER_SCANNED: Final = 20  # a contact's earlier requests that one query scans
-CODE_GUESSES_MAX: Final = 20  # wrong access codes per IP address and event
-CODE_GUESS_S: Final = 30.0  # the wait for each further guess
+
+# -- the HTTP server -----------------------------------------------------------------------------
+HTTP_PROCESSES_MAX: Final = 64
+HTTP_PROCESSES_USEFUL: Final = 4  # further processes only wait for the deciding process
 LISTEN_BACKLOG: Final = 16_384
-OPERATIONS_BACKLOG: Final = 128  # the listen backlog of the port for metrics and health checks
-
-# -- predicting an on-sale -----------------------------------------------------------------------
-PLAN_PEOPLE_MAX: Final = 10_000_000
-PLAN_EVENTS_MAX: Final = 10_000
-PLAN_CORES_MAX: Final = 10_000
-PLAN_COUNT_MAX: Final = 1_000  # questions, and seats of an order
-PLAN_DURATION_MAX_S: Final = 86_400
-PLAN_STEPS: Final = 1_000  # longer sales are modelled in steps of more than a second
-PLAN_SLOW_S: Final = 300  # the longest acceptable wait, up to ticket and mail
-PLAN_PATIENCE_S: Final = 900  # a buyer who waits longer counts as served too late
-PLAN_MAIL_WAIT_S: Final = 3_600  # a mail that waits longer counts as late
-PLAN_DRAW_DEMAND: Final = 3  # people per seat from which a draw is suggested
-PLAN_DRAW_SOLD_OUT_S: Final = 300  # a draw is suggested only if seats sell out this fast
-PLAN_ARRIVALS_READ: Final = 20_000
-PLAN_PEOPLE_DEFAULT: Final = 10_000
-PLAN_TASK_BYTES: Final = 512 * 2**20  # the memory of the subprocess that computes a prediction
-PLAN_TASK_S: Final = 20  # the time limit of that subprocess
-PLAN_MEASURING_MAX_S: Final = 300
-PLAN_MEASURING_EVERY_S: Final = 900  # how often organizers can have the machine measured, if it fails
-# Nothing is measured while the platform takes more commands, or more of a core.
-PLAN_RUSH_COMMANDS_PER_S: Final = 20
-PLAN_RUSH_CORES: Final = 0.3
-
-# -- connections of the HTTP server --------------------------------------------------------------
-FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too
-FILES_RESERVED_SHARE: Final = 0.1  # a further share of file descriptors that connections may not use
 CONNECTIONS_MAX: Final = 1_000_000
 CONNECTIONS_SHARE_ONE_ADDRESS: Final = 0.75
-CONNECTIONS_REFUSED_MAX: Final = 32  # these still get an answer, further ones are closed at once
 HEADERS_TIMEOUT_S: Final = 20.0
 HEADERS_MAX_BYTES: Final = 64 * 1024
 CONNECTION_IDLE_S: Final = 75.0
 PROXY_IDLE_S: Final = 630.0  # longer than proxies keep idle connections: Google's load balancer 600 s
-CONNECTION_LINGER_S: Final = 5.0  # clients that still send read their answer meanwhile
 CONNECTION_UNREAD_S: Final = 60.0  # how long a client may leave its response unread
-CONNECTION_SWEEP_S: Final = 2.0
-CONNECTIONS_QUIET_S: Final = 300.0  # the warning about dropped connections ends after so long without one
-SLOW_CLIENTS_REPORT_MIN: Final = 10  # fewer slow clients cause no warning
-
-# -- the log -------------------------------------------------------------------------------------
-RECORD_MAX_BYTES: Final = 96 * 1024
-COMMAND_TEXT_MAX_CHARS: Final = 500  # each id, hash and reference in a command; an event's texts have others
-INDEXED_MAX_BYTES: Final = 2_704  # PostgreSQL refuses rows with more in an index
-UNDECIDED_MAX: Final = 1_000_000  # commands that wait in one partition; further ones are refused
-UNDECIDED_SHARE_ONE_EVENT: Final = 0.5  # the share of that backlog that one event's new orders may fill
-UNDECIDED_SHARE_REGISTRATIONS: Final = 0.8  # new orders stop here, which leaves room for other commands
-APPEND_BATCH_MAX: Final = 2_000
-READ_BATCH_MAX: Final = 400
-READ_BATCH_MAX_BYTES: Final = 4 * 1024 * 1024
-REPLAY_DIFFERENCES_MAX: Final = 10  # after so many others, a replay no longer looks for lost VAT histories
-TURN_BATCH: Final = 32  # a smaller batch waits for the process's other partitions
-TURN_WAIT_S: Final = 0.1  # the longest wait of a small batch
-READ_WAIT_S: Final = 1.0
-RULES_ADOPTION_WAIT_S: Final = 5.0  # enough for a new partition, but not for an upgrade
-PARTITIONS_MAX: Final = 4_096
-
-# -- proving a draw ------------------------------------------------------------------------------
-BEACON_TIMEOUT_S: Final = 5.0  # for each relay
-BEACON_STATUS_FRESH_S: Final = 30.0
-BEACON_RELAY_TASK_MS: Final = 30_000  # after closing, waiting for a relay becomes a task
-BEACON_RELAYS_MAX: Final = 8
-BEACON_RESPONSE_MAX_BYTES: Final = 4_096
-DRAW_PROOF_MAX_BYTES: Final = 64 * 1024
-DRAW_LIST_MAX_BYTES: Final = 128 * 1024 * 1024  # the longest list, saved as UTF-16
-DRAW_LISTS_CACHED_BYTES: Final = 64 * 1024 * 1024  # 100,000 entries take 14 MB with their compressed copies
-DRAW_LIST_SHARED_S: Final = 24 * 3600  # how long proxies and browsers may cache an entry list
-
-# -- the disk ------------------------------------------------------------------------------------
-START_FREE_BYTES: Final = 1024 * 1024  # the free space that the server needs to start
-DATABASE_FREE_BYTES: Final = 64 * 1024  # SQLite's shared memory has 32 KiB for each database
-
-# -- deciding ------------------------------------------------------------------------------------
-PROMOTIONS_PER_DECISION: Final = 64
-DRAWN_PER_DECISION: Final = 256
-ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more
-FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + DRAWN_PER_DECISION  # more than any other command has
-SKIPPED_SHOWN: Final = 16
-DETAIL_MAX_CHARS: Final = 500
-STAMP_AHEAD_MS: Final = 5_000
-CLOCK_MAX_MS: Final = 32_503_680_000_000  # the year 3000, so that later deadlines are still valid dates
-TIME_BACK_MIN_MS: Final = 10_000
-EVENTS_CACHED: Final = 1_000
-LARGE_EVENT_TICKETS: Final = 2_000  # a partition's new owner loads such an event in the background
-LARGE_EVENTS_PRELOADED: Final = 20  # per partition
-LOAD_PAGE_ROWS: Final = 50  # registrations that are loaded in one step of the event loop
-LEDGER_KEYS_REMEMBERED: Final = 50_000_000  # six bytes each; further keys cause more lookups
-SLOT_LISTS_CACHED: Final = 32
-FINISHED_FILES_MAX: Final = 64  # responses that the HTTP protocol keeps to repeat them
-PAGES_CACHED: Final = 200
-ORDER_SKELETONS_KEPT_MS: Final = 10_000
-PAGE_CACHE_MAX_BYTES: Final = 32 * 1024 * 1024
-PAGE_SHARED_S: Final = 3
-"""How long proxies may keep a public page. An organizer behind one sees a change this much later."""
-PAGE_RETRY_MAX_S: Final = 60
-"""A refused page reloads automatically if the requested wait is at most this long."""
-STALE_AFTER_WAIT_S: Final = 1.0
-"""How long a public page waits for the database before it uses the last known values."""
-EVENTS_PRELOADED_MAX: Final = 500  # the open events that end first
-PRELOAD_PAUSE_S: Final = 1.0
-PRELOAD_ALL_S: Final = 60.0
-FORM_HELD_MAX_S: Final = 45.0  # two failovers of the database; many proxies give up after 60 s
-FORM_RETRY_S: Final = 0.5
-FORMS_HELD_MAX: Final = 2_000
-FORM_HELD_MAX_BYTES: Final = 3 * BODY_MAX_BYTES  # percent-encoded; a larger body stays in its socket
-FORM_FIELDS_MAX: Final = 5_000
-OUTAGE_RETRY_AFTER_MAX_S: Final = 5  # a form is not held for a problem that asks for a longer pause
-PAYER_TAKES_OVER_S: Final = 2.5  # then a waiting payer's request may claim a payment from its owner
-PAYER_POLL_S: Final = 0.25  # between that request's reads of the payment
-PAYER_RETRY_S: Final = 1  # between the requests of a payer who waits for an outage, and not in a queue
-OUTAGE_MIN_MS: Final = 2_000  # a shorter outage extends no hold
-OUTAGE_AFTERMATH_MS: Final = 10_000  # for waiting pages to continue
-OUTAGE_HOLD_S: Final = 120  # the new time of a hold that ran out during an outage
-OUTAGE_HOLDS_REMEMBERED: Final = 100_000
-EVENT_PAGE_FRESH_S: Final = 10.0
-"""After how long the page of an unchanged event is rendered again, for its deadlines."""
-SERIES_PAGE_FRESH_S: Final = 1.0
-TICKET_COUNTDOWN_MS: Final = 24 * 3_600_000
-"""The longest countdown to a ticket type's sale that an event page shows while others are on sale."""
-CHECKOUT_VIEW_FRESH_S: Final = 1.0
-"""The maximum age of the free-seat counts shown in the second checkout step."""
-FEW_TICKETS_LEFT: Final = 20
-"""The event page shows the number of remaining tickets once it is at most this number."""
-LISTED_PICTURES_MAX: Final = 50
-"""Later events of a public list get their default cover, which needs no lookup."""
-POOL_NEEDS_CACHED: Final = 1_000
-DUE_PER_TICK: Final = 500
-TICK_INTERVAL_S: Final = 0.5
-TICK_LAG_MAX: Final = 1_000
-RELAY_PAGE: Final = 1_000
-RELAY_BUFFER_MAX: Final = 10_000
-RELAY_MARK_S: Final = 1.0
-RELAY_TIMES_MAX: Final = 1_000
-BACKOFF_MIN_S: Final = 0.05
-BACKOFF_MAX_S: Final = 2.0
-HTTP_PROCESSES_MAX: Final = 64
-HTTP_PROCESSES_USEFUL: Final = 4  # further processes only wait for the deciding process
-NOTICE_PROCESS_FROM: Final = 2  # from this many HTTP processes, notices get their own process
-PROCESS_STARTS_MAX: Final = 3  # failed starts of a child process before the platform gives up
-METRICS_WAIT_S: Final = 2.0  # for the values of other processes
-BACKOFF_OWNED_S: Final = 0.4
-STANDSTILL_S: Final = 30.0  # longer than `KEEP_GRANT_S`, so that another process could try
-ESTIMATED_WAIT_MAX_S: Final = 3_600.0
-KEEP_GRANT_S: Final = 25.0  # longer than a failover of the ledger: Patroni takes 20 s to miss a node
-RELAY_KEEP_GRANT_S: Final = 30.0
-HEALTH_TICK_S: Final = 0.02
-STALL_AVERAGE_S: Final = 1.2  # the time constant of the moving average
-STALLED_SHARE_MAX: Final = 0.7  # a process that is stalled for more of the time is slow
-HUNG_AFTER_S: Final = 2.5
-SLOW_NOTICE_S: Final = 1.0  # before a hand-over, so that the others can report that they are slow too
-SLOW_PROBATION_MIN_S: Final = 10.0
-SLOW_PROBATION_MAX_S: Final = 600.0
-REJOIN_S: Final = 10.0  # after losing its lease, a process takes only partitions without an owner
-DRAIN_MAX_S: Final = 30.0
-
-# -- metrics, traces and checks ------------------------------------------------------------------
-APPENDS_FAIL_S: Final = 10.0  # longer than Kafka needs to replace a leader
-APPENDS_RETRY_S: Final = 15.0
-DIAGNOSES_SHOWN: Final = 20
-DISK_FREE_LOW_BYTES: Final = 2**30
-BACKUP_OLD_S: Final = 2 * 86_400.0
-WAL_ARCHIVE_BEHIND_S: Final = 300.0
-WAL_DROP_REPORTED_S: Final = 300.0  # long enough for an alert, even if a new backup follows at once
-DISK_REPORT_TTL_S: Final = 300
-REDUNDANT_COPIES: Final = 3
-REDUNDANCY_POLL_S: Final = 2.0  # while `may-stop` waits
-STANDBY_LAG_MAX_BYTES: Final = 64 * 2**20  # each switch of WAL segments skips up to 16 MiB
-CERTIFICATE_MARGIN_S: Final = 21 * 86_400.0
-PROBE_TIMEOUT_S: Final = 5.0
-PROBE_READ_BYTES: Final = 1_024
-SETUP_CERTIFICATE_WAIT_S: Final = 60
-SETUP_PROBE_PAUSE_S: Final = 3.0
-REPLICA_BEHIND_S: Final = 60.0
-DATABASE_SCAN_TIME_SHARE: Final = 0.001  # a search for damage that takes 1 s is repeated after 17 minutes
-PROBLEM_CHECK_INTERVAL_S: Final = 30.0
-PROBLEM_PAYMENTS_READ: Final = 5  # the latest of each organizer
-CHECKOUT_OVERDUE_MS: Final = 10_000
-MAIL_OVERDUE_MS: Final = 30 * 60_000
-ALERT_INTERVAL_S: Final = 30.0
-ALERT_ROUNDS: Final = 5  # a problem begins or ends after so many rounds in a row
-ALERT_CHAT_MAX_CHARS: Final = 3_500  # ntfy turns more than 4 KiB into a file
-CLOCK_CHECK_S: Final = 5.0
-CLOCK_RETRY_S: Final = 60.0
-CLOCK_JUMP_REPORTED_S: Final = 3_600.0
-LAG_POLL_S: Final = 1.0
-LAG_MARKS_MAX: Final = 1_024
-HOT_EVENTS_MAX: Final = 1_000
-HOT_EVENTS_SHOWN: Final = 20
-SPANS_QUEUE_MAX: Final = 20_000
-SPANS_EXPORT_MAX: Final = 512
-SPAN_LINKS_MAX: Final = 128
-CHECK_INTERVAL_S: Final = 5.0
-CHECK_SAMPLE: Final = 500
-CHECK_EVENTS: Final = 10
-CHECK_SEATS_PER_S: Final = 4_000  # so that large events cost no more than small ones
-CHECK_NOTICES: Final = 20
-MONITOR_INTERVAL_S: Final = 15.0  # between measurements of due work, failed refunds and the journal
-MONITORED_ITEMS_MAX: Final = 500  # failed refunds and refused webhooks that are read, each
-JOURNAL_CHECKS_AT_ONCE: Final = 300  # registrations in each measurement
-JOURNAL_UNCHECKED_MAX: Final = 10_000  # beyond that, the oldest are left to the audit
-PROVIDER_FAILING_AFTER: Final = 3  # failed requests in a row
-PROVIDER_FAILING_S: Final = 120.0  # how long a provider counts as failing after the last failure
-WEBHOOK_REFUSAL_PERIOD_MS: Final = 900_000  # one warning for each organizer
-REFUND_FAILURE_RECENT_MS: Final = 3_600_000
-REFUND_FAILURE_OLD_MS: Final = 3 * 86_400_000
-DOCTOR_ITEMS_SHOWN: Final = 5  # in one line
-
-# -- the cluster ---------------------------------------------------------------------------------
-SETTINGS_HISTORY_MAX: Final = 100
 
 # -- an event ------------------------------------------------------------------------------------
 TEXT_MAX_CHARS: Final = 200
@@ -273,62 +65,172 @@ POOLS_MAX: Final = 50
 CATEGORIES_MAX: Final = 50
 POOLS_PER_CATEGORY_MAX: Final = 12
 POOLS_PER_CATEGORY_BASE_MAX: Final = 5  # under the base rules
+CAPACITY_MAX: Final = 10_000_000
+ONLINE_SEATS: Final = 10_000  # of a new online event, unless the organizer enters a number
+WINDOWS_MAX: Final = 20
+WITHDRAWAL_TOLERANCE_MS: Final = 10_000
+"""A change that ends a sale this soon ends it at once, because the sender's clock may be ahead."""
+WAITLIST_MAX: Final = 200_000
+EVENT_DAYS_MAX: Final = 60
+JOIN_URL_MAX_CHARS: Final = 2_000
+TICKETS_FORM_MAX_BYTES: Final = 1024 * 1024  # the console's page with all tickets and codes of an event
+DRAFT_DAYS: Final = 30
+DRAFT_FIELDS_MAX: Final = 200
+PREVIEW_DAYS: Final = 365  # how long the link to a draft works at most
+
+# -- time slots ----------------------------------------------------------------------------------
 SLOTS_MAX: Final = 2_000
 SLOT_ROW_MINUTES_MAX: Final = 1_440
 SLOT_ROW_KEY_MAX_CHARS: Final = 48
 TIMED_ADDONS_PER_TICKET_MAX: Final = 20
-SLOT_FILTER_TIMES_MAX: Final = 100  # single times that a filter lists below their rows
 SLOT_EARLY_MS: Final = 900_000  # the door warns of whoever arrives earlier
+SLOT_NOTES_MAX: Final = 50  # an event keeps the notes of this many cancellations of time slots
+
+# -- seating plans -------------------------------------------------------------------------------
 HALL_MAX_BYTES: Final = 24 * 1024
 HALL_ROWS_MAX: Final = 2_000
 HALL_CELLS_MAX: Final = 30_000  # seats and aisles
 ROW_CELLS_MAX: Final = 300
-PLAN_UNUSED_CELLS_LISTED: Final = 500  # of an imported seating plan
 SECTION_NAME_MAX_CHARS: Final = 60
 SPOT_KEY_MAX_CHARS: Final = 100
 SEAT_LISTS_CACHED: Final = 64
 """Rendered lists of seats, each for one part of a hall, one price area and one language."""
-SEAT_MAP_CELLS_MAX: Final = 600
 HALLS_CACHED: Final = 32
-SPOTS_FRESH_S: Final = 1.0
-ROW_SEARCHES_CACHED: Final = 16_384
-CAPACITY_MAX: Final = 10_000_000
-PRICE_MAX_MINOR: Final = 10**12
-WINDOWS_MAX: Final = 20
-WAITLIST_MAX: Final = 200_000
+
+# -- access codes --------------------------------------------------------------------------------
+ACCESS_CODES_MAX: Final = 1_000
+CODE_BATCHES_MAX: Final = 50
+CODES_PER_BATCH_MAX: Final = 20_000  # numbers have 15 bits
+CODE_GUESSES_MAX: Final = 20  # wrong access codes per IP address and event
+CODE_GUESS_S: Final = 30.0  # the wait for each further guess
+
+# -- questions and their answers -----------------------------------------------------------------
+QUESTIONS_MAX: Final = 50
+CHOICES_MAX: Final = 50
+FORMER_CHOICES_MAX: Final = 100
+QUESTION_HELP_MAX_CHARS: Final = 1_000
+AGE_MAX_YEARS: Final = 150
+ADULT_MIN_AGE: Final = 18
+CONSENTS_MAX: Final = 20
+ANSWER_MAX_CHARS: Final = 2_000
+ANSWERS_KEPT_DAYS_MAX: Final = 3_650
+ANSWER_FILE_MAX_BYTES: Final = 10 * 1024 * 1024
+ANSWER_FILE_NAME_MAX_CHARS: Final = 60
+ANSWER_FILE_USES_MAX: Final = 2_000  # each date of a booking and each visit of a pass is a use
+ANSWER_FILES_AT_ONCE_MAX_BYTES: Final = 42 * 1024 * 1024  # in a form without JavaScript, or a person's export
+ANSWER_FILES_DEFAULT_BYTES: Final = 5 * 1024**3  # of one organizer
+BLANK_FORM_MAX_BYTES: Final = 2 * 1024 * 1024
+BLANK_FORMS_MAX: Final = 50  # of one organizer
+MISSING_FILES_LISTED_MAX: Final = 1_000
+UNUSED_UPLOADS_MAX_BYTES: Final = 1024**3  # of one organizer
+UNUSED_UPLOADS_NETWORK_MAX_BYTES: Final = 200 * 1024 * 1024
+UNUSED_UPLOAD_KEPT_MS: Final = 24 * 3_600_000
+UNDECIDED_UPLOAD_KEPT_MS: Final = 72 * 3_600_000
+ANSWER_FILE_REVIEW_MS: Final = 60_000  # after an order or an erasure; otherwise daily
+
+# -- rescheduling --------------------------------------------------------------------------------
+RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
+"""How long after its planned end an event can be rescheduled or cancelled."""
+RESCHEDULE_UNATTENDED_MS: Final = 90 * 86_400_000  # the same if nobody was checked in
+POSTPONED_RETENTION_MS: Final = 3 * 365 * 86_400_000  # how long helpers' links and wallet passes await a date
+POSTPONED_HOLD_MS: Final = 30 * 86_400_000  # replaces the start as a payment deadline
+FULL_REFUND_DAYS: Final = 14  # after an event was moved
+REFUND_CUTOFFS_MAX: Final = 50
+"""For how many of its postponements an event remembers the lapsed refunds."""
+CHANGE_NOTE_MAX_CHARS: Final = 500
+
+# -- series and passes ---------------------------------------------------------------------------
+SERIES_DATES_MAX: Final = 1_000  # upcoming dates per series
+SERIES_YEAR_MAX: Final = 2999  # far from where date arithmetic overflows
+SERIES_AHEAD_DAYS: Final = 122  # how far ahead the dates of an endless series are created
+SERIES_PLANNED_DAYS: Final = 366  # how far ahead the console lets dates of an endless series be left out
+SERIES_CHECK_MS: Final = 6 * 3_600_000  # between checks of a series that is up to date
+SERIES_RECHECK_MS: Final = 10 * 60_000  # between checks while dates are created or a warning may be due
+SERIES_CHUNK: Final = 50  # dates that a job makes together
+SERIES_LISTED_DATES_MAX: Final = 6  # upcoming dates that the public page lists without a calendar
+SERIES_PER_ORGANIZER_MAX: Final = 1_000
+SERIES_RULE_MAX_CHARS: Final = 4_000  # with pasted EXDATE lines; also of one such line
+SERIES_WARN_DAYS_MAX: Final = 90
+BOOKING_HOLD_S: Final = 24 * 3600  # how long a free date is held while the booking's other dates are decided
+BOOKED_DATES_MAX: Final = 100
+CARD_VISITS_MAX: Final = 200
+CARD_MONTHS_MAX: Final = 60
+PASS_EXTENSION_DAYS: Final = 30  # the least time for using a visit whose date was cancelled
+WITHDRAWAL_DAYS: Final = 14  # Directive 2011/83/EU, Article 9
+
+# -- draws ---------------------------------------------------------------------------------------
 DRAW_ENTRIES_MAX: Final = 200_000  # undecided entries per event
 DRAW_CORRECTIONS_MAX: Final = 1_000  # corrected addresses of entries that are not confirmed yet
 DRAW_PAYMENT_DAYS: Final = 3
-DRAW_SCAN_S: Final = 600.0  # between scans of the ledger for pending draws, in case a fact was missed
-DRAW_POLL_S: Final = 10.0  # while a draw is pending, in case the clock jumps
-DRAW_CONTINUE_AFTER_MS: Final = 10_000  # then a revealed draw is resumed, as a restore may interrupt it
 DRAW_RETRY_S: Final = 1.0  # between attempts to close, to fetch the round or to reveal; it doubles
 DRAW_RETRY_MAX_S: Final = 15.0
-DRAW_LOAD_CHECKS: Final = 60  # then a large draw closes although its partition has not announced it
 BEACON_GIVE_UP_AFTER_MS: Final = 5 * 60_000  # after the round was due; the protocol allows no less
+BEACON_TIMEOUT_S: Final = 5.0  # for each relay
+BEACON_RELAYS_MAX: Final = 8
+DRAW_PROOF_MAX_BYTES: Final = 64 * 1024
+DRAW_LIST_MAX_BYTES: Final = 128 * 1024 * 1024  # the longest list, saved as UTF-16
+
+# -- applications --------------------------------------------------------------------------------
 APPLICATIONS_MAX: Final = 20_000  # open applications per event
 APPLICATIONS_REPLACED_MAX: Final = 20  # applications that one accepted invitation replaces
 APPROVAL_DAYS: Final = 7  # the default time to pay; must not change, because stored events omit it
 APPROVAL_DAYS_MAX: Final = 90
 APPROVAL_REMINDER_DAYS: Final = 1  # before the time to pay online ends
 DECLINE_NOTE_MAX_CHARS: Final = 500
+
+# -- invitations ---------------------------------------------------------------------------------
+INVITATIONS_AT_ONCE_MAX: Final = 5_000
+INVITATIONS_PER_EVENT_MAX: Final = 100_000  # including revoked invitations
+INVITATIONS_PER_DAY: Final = 10_000  # of an organizer, with reminders; the others wait for the next day
+INVITATION_JOB_DELAY_MS: Final = 60_000  # then the job starts even if its request has failed
+INVITATION_LIST_MAX_BYTES: Final = 1024 * 1024
+INVITATION_MESSAGE_MAX_CHARS: Final = 2_000
+PASTED_COLUMNS_MAX: Final = 100  # columns searched for names and addresses
+INVITATION_REMINDERS_MAX: Final = 2
+INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
+INVITATION_REVIEW_DELAY_S: Final = 2.5  # answers that arrive within this time share a review
+
+# -- a registration ------------------------------------------------------------------------------
+SEATS_PER_PERSON_MAX: Final = 1_000_000
+SEATS_PER_REGISTRATION_MAX: Final = 50
+SEATS_PER_REGISTRATION: Final = 10  # the default
+ADDONS_PER_TICKET_MAX: Final = 10
+ORDER_ITEMS_MAX: Final = SEATS_PER_REGISTRATION_MAX * (
+    1 + ADDONS_PER_TICKET_MAX + TIMED_ADDONS_PER_TICKET_MAX
+)
+OFFER_DAYS: Final = 14
+RECENT_REGISTRATION_S: Final = 3_600
+RECENT_REGISTRATIONS_MAX: Final = 5
+NAME_MAX_CHARS: Final = 200
+EMAIL_MAX_CHARS: Final = 254  # RFC 5321, 4.5.3.1.3 less the angle brackets
+METADATA_MAX_KEYS: Final = 20
+METADATA_COLUMNS_MAX: Final = 100  # of an export
+METADATA_KEY_MAX_CHARS: Final = 64
+METADATA_VALUE_MAX_CHARS: Final = 500
+EXTERNAL_REF_MAX_CHARS: Final = 200
+HISTORY_MAX_ROWS: Final = 200
+NOTE_MAX_CHARS: Final = 5_000
+TAG_MAX_CHARS: Final = 50
+TAGS_MAX: Final = 20
+NOTE_CHANGES_KEPT: Final = 100  # of one registration; older ones are deleted
+FORMER_HOLDERS_MAX: Final = 50  # transfers of one ticket with a price
+TRANSFERS_FOLLOWED_MAX: Final = 200  # registrations that are read for the page of a previous holder
+PASSED_ON_FOLLOWED: Final = 10  # successive transfers through which a payment follows its ticket
+ORDER_REGISTRATIONS_MAX: Final = 2_000  # registrations read per order
+EARLIER_SCANNED: Final = 20  # a contact's earlier requests that one query scans
+PHONES_PER_PASS_MAX: Final = 10  # devices notified of a wallet pass's changes
+PASSES_PER_PHONE_MAX: Final = 200
+
+# -- holds and unpaid orders ---------------------------------------------------------------------
 HOLD_TTL_MIN_S: Final = 10
 HOLD_TTL_MAX_S: Final = 90 * 24 * 3600
-QUESTIONS_MAX: Final = 50
-CHOICES_MAX: Final = 50
-FORMER_CHOICES_MAX: Final = 100
-ACCESS_CODES_MAX: Final = 1_000
-TICKETS_FORM_MAX_BYTES: Final = 1024 * 1024  # the console's page with all tickets and codes of an event
-CODE_BATCHES_MAX: Final = 50
-CODES_PER_BATCH_MAX: Final = 20_000  # numbers have 15 bits
-CHECK_IN_LISTS_MAX: Final = 50
-EVENT_DAYS_MAX: Final = 60
-DAY_ADMISSION_LEAD_H: Final = 3  # for a day that begins soon after midnight
-CHECK_INS_PER_TICKET_MAX: Final = 1_000
-PAYMENT_DAYS_MAX: Final = 90
 ONLINE_HOLD_MINUTES: Final = 30
 ONLINE_HOLD_MINUTES_MIN: Final = 5
+ONLINE_HOLD_MINUTES_MAX: Final = 7 * 24 * 60
 ONLINE_WAITLIST_HOLD_MINUTES: Final = 24 * 60
+HOLD_AFTER_QUESTION_DAYS: Final = 3  # the time to pay after the organizer has decided on an unmatched payment
+HOLD_AFTER_RESTORE_DAYS: Final = 7
+OUTAGE_HOLD_S: Final = 120  # the new time of a hold that ran out during an outage
 UNPAID_NETWORK_PERCENT: Final = 30  # the default share of seats that one network may hold unpaid
 UNPAID_PROVISIONAL_PERCENT: Final = 20  # a further share, held provisionally until confirmed or paid
 PROVISIONAL_HOLD_S: Final = 30 * 60  # greylisting can delay the confirmation mail by 15 minutes
@@ -341,27 +243,43 @@ SUSPICIOUS_ORDERS: Final = 3  # the fewest unpaid orders that make a mailbox or 
 SUSPICIOUS_PERCENT: Final = 20  # the share of all seats that those orders must hold
 SUSPICIOUS_MAILBOX_SEATS: Final = 8  # for a mailbox, this many seats also suffice
 SUSPICIOUS_SEATS_MIN: Final = 5  # fewer seats are never suspicious
-SUSPICIOUS_GROUPS_SHOWN: Final = 20
 TURNED_AWAY_SHOWN_MS: Final = 3 * 24 * 3600 * 1000
-ONLINE_HOLD_MINUTES_MAX: Final = 7 * 24 * 60
+
+# -- prices, payments and refunds ----------------------------------------------------------------
+PRICE_MAX_MINOR: Final = 10**12
+QUANTITY_DISCOUNTS_MAX: Final = 5
+PAYMENTS_MAX: Final = 50  # of one registration
+REFUNDS_MAX: Final = 200  # of one registration, including failed ones
+REFUND_STEPS_MAX: Final = 5
+RETURNING_UNTIL_MAX_H: Final = 8_760
+PAYMENT_DAYS_MAX: Final = 90
+PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations
+PAYMENT_MINUTE_S: Final = 60  # also shorter in simulations
+NEARLY_PAID_PERCENT: Final = 90
+
+# -- bank transfers ------------------------------------------------------------------------------
+TRANSFER_TAKES_MS: Final = 3 * DAY_MS  # the duration of a bank transfer, including a weekend
+TRANSFER_DUE_LEAD_MS: Final = DAY_MS  # between a transfer's deadline and the start
+TRANSFER_GRACE_LEAD_MS: Final = 3_600_000  # between the end of a grace period and the start
+TRANSFER_GRACE_DAYS: Final = 7
+BANK_FILES_MAX: Final = 400  # in an archive: a statement for each day
+BANK_ARCHIVE_ROWS_MAX: Final = 200_000  # rows in all files of an archive, including duplicates
+PAYMENT_QUESTIONS_PER_REGISTRATION_MAX: Final = 20
+PAYMENT_QUESTIONS_MAX: Final = 1_000
+REFERENCE_OUTDATED_DAYS: Final = 60  # until then, a transfer may be a duplicate or a returned refund
+TRANSFER_BEFORE_ORDER_DAYS: Final = 60  # an organizer may enter an order after its money has arrived
+DISMISSED_PAYMENT_DAYS: Final = 60  # covers the closing of a month
+PAYMENT_QUESTION_DAYS: Final = 400  # longer than a file of a whole year
+REFUND_FILE_MAX_PEOPLE: Final = 2_000
+RETURNED_REFUND_DAYS: Final = 400  # between a refund file and a statement that shows a refund's return
+
+# -- online payments -----------------------------------------------------------------------------
 PAYMENT_CLOSING_S: Final = 60
 PAYMENT_LEAST_S: Final = 60 * ONLINE_HOLD_MINUTES_MIN  # the minimum time to pay after queuing for checkout
 PAYMENT_CLOSING_DAYS_MAX: Final = 1  # a provider's outage rarely lasts longer
 PAYMENT_CLOSED_KEPT_DAYS: Final = 30
-BOOKING_HOLD_S: Final = 24 * 3600  # how long a free date is held while the booking's other dates are decided
-BOOKED_DATES_MAX: Final = 100
-SHOWN_TOTAL_MAX_MINOR: Final = 10**15  # above any order, and exact in JSON
-BOOKING_ATTEMPTS_MAX: Final = 20  # of one request, if seats become free again after each refusal
-CARD_VISITS_MAX: Final = 200
-CARD_MONTHS_MAX: Final = 60
-PASS_EXTENSION_DAYS: Final = 30  # the least time for using a visit whose date was cancelled
-WITHDRAWAL_DAYS: Final = 14  # Directive 2011/83/EU, Article 9
 PAYMENT_FOLLOWED_DAYS: Final = 400  # a refund may be asked for until long after the event
-PAYMENT_UNSETTLED_POLL_DAYS: Final = 2  # with a dispute, or a refund that waits for balance
-PASTED_VALUE_MAX_CHARS: Final = 200
-"""The length of a pasted amount, IBAN, BIC, colour or code, including surrounding text."""
-CODE_SPLIT_MAX_CHARS: Final = 24
-"""In an entered access code up to this length, a missing separator is tried at every position."""
+RETURN_URL_MAX_CHARS: Final = 2_000
 PROVIDER_SECRET_MAX_CHARS: Final = 300
 PROVIDER_METHODS_MAX: Final = 20
 PROVIDER_TITLE_MAX_CHARS: Final = 250
@@ -375,125 +293,19 @@ PROVIDER_RATE_USED: Final = 0.95  # the rest allows for requests that overtake e
 PROVIDER_STEP_S: Final = 2.0  # how long all steps of a payment may take without lowering the rate
 PROVIDER_RETRY_S: Final = 10
 PROVIDER_TIMEOUT_S: Final = 120.0  # for a whole request, even if its response keeps arriving
-REQUESTED_POLL_PAUSE_S: Final = 1.0  # between two polls of one payment that visitors cause
-CONFIRMATION_PAUSES_S: Final = (0.5, 0.5, 0.5)  # if a buyer returns just after the webhook
-STATEMENTS_SCHEDULED_CACHED: Final = 1_000  # provider accounts
-STATEMENT_SCHEDULED_FRESH_S: Final = 300.0  # then a payment checks again that its account's statement is read
-WEBHOOK_GRACE_S: Final = 0.05  # if a buyer returns before the webhook
-PAYMENT_INPUTS_FRESH_S: Final = 1.0  # after its claim, a payment's step uses what the request has read
-REQUESTED_POLLS_QUEUE_S: Final = 1.0  # how much of the provider's time such polls may fill
-ACCOUNT_PAYMENTS_TRIED: Final = 5  # to tell whether a new key belongs to a known account
 ACCOUNTS_REPLACED_MAX: Final = 20  # former provider accounts whose keys are kept for refunds
-ACCOUNT_CHECK_PATIENCE_MS: Final = 60_000  # for a webhook, a dispute or a fee after a test payment
-ACCOUNT_CHECK_EXCHANGES_MAX: Final = 200  # in a transcript
-ACCOUNT_CHECK_ITEMS_MAX: Final = 20  # of each list in a transcript
-PROVIDER_RESPONSE_MAX_BYTES: Final = 16 * 1024**2
 PROVIDER_NOTICE_MAX_BYTES: Final = 100_000
-CHECKOUT_OPEN_DAYS_MAX: Final = 15  # a bank transfer at Mollie; cards and wallets take at most three days
-COMPARISON_REPEAT_MIN_S: Final = 300  # after a restore, while forgotten checkouts may be open; then doubled
-RESTORE_COMPARES_S: Final = 300  # how long a restore reconciles payments; the services then continue
-UNACCOUNTED_LISTED_MAX: Final = 100_000  # for operators, of all organizers
-UNACCOUNTED_REFUND_FOLLOWED_DAYS: Final = 45
 COMPARED_DAYS: Final = 30
 COMPARED_LATER_MS: Final = 60_000  # newer payments may not be in the provider's list yet
-STATEMENT_LEAD_MS: Final = 32 * 86_400_000  # a provider's statement begins so long before the first event
-STATEMENT_OVERLAP_MS: Final = 3_600_000  # of two readings, because the provider's clock may differ
 PAYOUT_PAGES_MAX: Final = 50  # pages of a payout that are summed for display; exports have all
-OWN_ACCOUNTS_FRESH_S: Final = 30
-"""How long a process caches the bank accounts of an organizer's events."""
-OWN_ACCOUNTS_CACHED_MAX: Final = 1_000
-"""The number of organizers whose bank accounts are cached."""
-REFUND_FILE_MAX_PEOPLE: Final = 2_000
-REFUND_FILES_PER_READ: Final = 20
-RETURNED_REFUND_DAYS: Final = 400  # between a refund file and a statement that shows a refund's return
-ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
-PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations
-PAYMENT_MINUTE_S: Final = 60  # also shorter in simulations
-NEARLY_PAID_PERCENT: Final = 90
-HOLD_AFTER_QUESTION_DAYS: Final = 3  # the time to pay after the organizer has decided on an unmatched payment
-HOLD_AFTER_RESTORE_DAYS: Final = 7
-RESTORE_SKIPPED_SEATS_MIN: Final = 10_000
-RESTORE_SKIPPED_SEATS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
-RESTORE_SKIPPED_SEATS_MAX: Final = 900_000_000  # forms and wallets take nine digits
-RESTORE_SKIPPED_KEYS: Final = 2**30  # at least
-RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replaying a log depends on both
-RESTORE_HOLDER_FLOOR_MAX: Final = 900_000_000  # wallets take nine digits
-RESTORE_PAUSES_LISTED_MAX: Final = 200  # more are listed as these are resumed
-STAMP_S: Final = 60.0  # after a crash, a database that lags by less may go unnoticed
-WAL_TRUNCATE_RETRY_S: Final = 2.0
-LITESTREAM_ARCHIVE_MAX_BYTES: Final = 128 * 1024 * 1024
-REPLICA_SYNC_S: Final = 1.0
-REPLICA_LEDGER_SYNC_S: Final = 10.0
-REPLICA_STATUS_S: Final = 2.0
-REPLICA_RETRY_S: Final = 3.0
-REPLICA_RETRY_MAX_S: Final = 300.0
-REPLICA_LOCK_S: Final = 3.0  # writers wait for a checkpoint; less than their busy timeout
-REPLICA_START_S: Final = 10.0  # a start waits no longer for the first full copy
-REPLICA_SILENCE_S: Final = 10.0  # then the storage counts as unreachable
-REPLICA_FENCE_S: Final = 3.0  # a server looks for its successor so soon after a change
-REPLICA_IDLE_FENCE_S: Final = 60.0
-REPLICA_EMPTIED_S: Final = 3_600.0  # a deleted replica is reported for so long, although it is copied again
-REPLICA_EXPIRY_S: Final = 12 * 3_600.0
-REPLICA_STOP_S: Final = 20.0
-REPLICA_REQUEST_S: Final = 120.0
-REPLICA_UPLOAD_S: Final = 1_800
-REPLICA_WAL_PAGES: Final = 4_000
-REPLICA_VAULT_WAL_PAGES: Final = 2  # after any change, because the WAL has copies of destroyed keys
-REPLICA_COMPACTION_S: Final = 30.0  # the precision of a restore to an earlier time
-REPLICA_SNAPSHOT_S: Final = 86_400.0
-REPLICA_SNAPSHOT_ROUND_S: Final = 300.0  # a WAL waits no longer for its snapshot to begin
-REPLICA_FIRST_TRIAL_S: Final = 600.0
-REPLICA_TRIAL_S: Final = 86_400.0  # a trial restore downloads every file
-REPLICA_TRIAL_RETRY_S: Final = 3_600.0
-REPLICA_RETENTION_S: Final = 7 * 86_400.0
-REPLICA_RETENTION_MAX_S: Final = 28 * 86_400.0
-PAYMENTS_MAX: Final = 50  # of one registration
-REFUND_GATHER_MS: Final = 3_000  # the wait to combine refunds for several dates of one payment
-REFUNDS_MAX: Final = 200  # of one registration, including failed ones
 ORGANIZERS_CHECKED_MAX: Final = 100_000  # for failed online refunds, after a start
-FORMER_HOLDERS_MAX: Final = 50  # transfers of one ticket with a price
-TRANSFERS_FOLLOWED_MAX: Final = 200  # registrations that are read for the page of a previous holder
-PAYMENT_QUESTIONS_PER_REGISTRATION_MAX: Final = 20
-PAYMENT_QUESTIONS_MAX: Final = 1_000
-REFERENCE_OUTDATED_DAYS: Final = 60  # until then, a transfer may be a duplicate or a returned refund
-TRANSFER_BEFORE_ORDER_DAYS: Final = 60  # an organizer may enter an order after its money has arrived
-DISMISSED_PAYMENT_DAYS: Final = 60  # covers the closing of a month
-PAYMENT_QUESTION_DAYS: Final = 400  # longer than a file of a whole year
-PASSED_ON_FOLLOWED: Final = 10  # successive transfers through which a payment follows its ticket
-REMINDERS_MAX: Final = 5
-REMINDER_MAX_H: Final = 90 * 24
-REMINDER_GAP_MS: Final = 30 * 60_000  # a late reminder is dropped if the next one is due within this time
-REMINDERS_DEFAULT_H: Final = (24,)
 
-# -- a registration ------------------------------------------------------------------------------
-SEATS_PER_PERSON_MAX: Final = 1_000_000
-SEATS_PER_REGISTRATION_MAX: Final = 50
-SEATS_PER_REGISTRATION: Final = 10  # the default
-GROUP_TICKETS_PER_ORDER: Final = 3  # what the console allows when it raises the limit for a group ticket
-LISTED_SLOT_TIMES_MAX: Final = 6  # the console shows more evenly spaced start times as a period
-ADDONS_PER_TICKET_MAX: Final = 10
-ORDER_ITEMS_MAX: Final = SEATS_PER_REGISTRATION_MAX * (
-    1 + ADDONS_PER_TICKET_MAX + TIMED_ADDONS_PER_TICKET_MAX
-)
-OFFER_DAYS: Final = 14
-RECENT_REGISTRATION_S: Final = 3_600
-RECENT_REGISTRATIONS_MAX: Final = 5
-NAME_MAX_CHARS: Final = 200
-EMAIL_MAX_CHARS: Final = 254  # RFC 5321, 4.5.3.1.3 less the angle brackets
-ANSWER_MAX_CHARS: Final = 2_000
-METADATA_MAX_KEYS: Final = 20
-METADATA_COLUMNS_MAX: Final = 100  # of an export
-METADATA_KEY_MAX_CHARS: Final = 64
-METADATA_VALUE_MAX_CHARS: Final = 500
-CONSENTS_MAX: Final = 20
-EXTERNAL_REF_MAX_CHARS: Final = 200
+# -- invoices ------------------------------------------------------------------------------------
 INVOICES_MAX: Final = 200  # of an order, with credit notes; then the last one is only credited
 INVOICES_BY_BUYER_MAX: Final = 10  # documents per order; then only the organizer can reissue the invoice
 REQUESTED_INVOICES_MAX: Final = 100  # documents per order; then only automatic corrections are issued
 TAX_PARTS_MAX: Final = 5
 KEPT_VAT_VERSIONS_MAX: Final = 200  # earlier versions of an event's ticket types whose sales keep their VAT
-VAT_REPAIR_SHOWN_MS: Final = 45 * 86_400_000  # a task reports repaired VAT until that month is probably filed
-WRONG_INVOICES_CHECKED: Final = 25  # in each listing of tasks, in case they were replaced one by one
 INVOICE_ADDRESS_ABOVE_MINOR: Final = {"EUR": 25_000, "GBP": 25_000, "CHF": 40_000}
 """The highest invoice total that needs no buyer address under German, British and Swiss law."""
 INVOICE_LINE_MAX_CHARS: Final = 200
@@ -506,257 +318,72 @@ INVOICE_DEBOUNCE_S: Final = 60.0  # a booking's invoice is corrected this long a
 INVOICE_RETRY_MAX_MS: Final = 3_600_000  # between checks of an invoice that cannot be issued yet
 OPEN_INVOICES_LISTED: Final = 100  # on the page; the month's spreadsheet has all
 INVOICE_RENDER_BATCH: Final = 50  # invoices that one process renders at once
-INVOICES_MAILED_S: Final = 120.0  # how long a mail waits for invoice PDFs before it links to them instead
-INVOICES_MAILED_KEPT: Final = 500  # PDFs cached for pending mails, about 50 KB each
 
-# -- at the door ---------------------------------------------------------------------------------
-DOOR_CHANGES_KEPT: Final = 5_000
-DOOR_TICKETS_KEPT: Final = 50_000
-DOOR_SCANS_AT_ONCE: Final = 50
+# -- the door ------------------------------------------------------------------------------------
+CHECK_IN_LISTS_MAX: Final = 50
+DAY_ADMISSION_LEAD_H: Final = 3  # for a day that begins soon after midnight
+CHECK_INS_PER_TICKET_MAX: Final = 1_000
 DOOR_LINKS_MAX: Final = 50
 DOOR_DEVICES_MAX: Final = 500
-DOOR_CONFLICTS_SHOWN: Final = 100
-DOOR_SALES_SHOWN: Final = 10
-DOOR_RESERVATIONS_SHOWN: Final = 500
 DOOR_LINK_DAYS_MAX: Final = 60
 
-# -- searching people ----------------------------------------------------------------------------
-SEARCHED_EVENTS_MAX: Final = 8
-WITHDRAWAL_TOLERANCE_MS: Final = 10_000
-"""A change that ends a sale this soon ends it at once, because the sender's clock may be ahead."""
-BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy
-NEWEST_RULES: Final = 15  # repeats decider.py, so that settings need not import the rules
-SEARCH_TEXT_MAX_CHARS: Final = 200
-MANUAL_SEARCH_WORDS_MAX: Final = 8
-MANUAL_SEARCH_HITS_MAX: Final = 12
-ANSWER_RETENTION_POLL_S: Final = 3_600.0  # between scans for answers that are due for deletion
-ANSWERS_KEPT_DAYS_MAX: Final = 3_650
-RETURNING_UNTIL_MAX_H: Final = 8_760
-REFUND_STEPS_MAX: Final = 5
-RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
-RESCHEDULE_UNATTENDED_MS: Final = 90 * 86_400_000  # the same if nobody was checked in
-POSTPONED_RETENTION_MS: Final = 3 * 365 * 86_400_000  # how long helpers' links and wallet passes await a date
-POSTPONED_REVIEW_MS: Final = 30 * 86_400_000  # how often retention looks for a new date or a cancellation
-POSTPONED_HOLD_MS: Final = 30 * 86_400_000  # replaces the start as a payment deadline
-OUTDATED_TRANSLATIONS_SHOWN: Final = 50  # for each event and language
-ORDER_PAGE_DATES_SEARCHED: Final = 60  # for room; the dialog for another date searches all
-CODE_REPAIR_SHOWN_MS: Final = 14 * 86_400_000  # how long a task reports repaired codes
-"""How long after its planned end an event can be rescheduled or cancelled."""
-FULL_REFUND_DAYS: Final = 14  # after an event was moved
-REFUND_CUTOFFS_MAX: Final = 50
-"""For how many of its postponements an event remembers the lapsed refunds."""
-KEYS_DESTROYED_POLL_S: Final = 0.1
-KEYS_DESTROYED_AT_ONCE: Final = 5_000
+# -- lists, searches and tasks -------------------------------------------------------------------
 SELECTED_REGISTRATIONS_MAX: Final = 200  # registrations that a request names
-RETURNED_MAILS_READ: Final = 500
+SEARCH_TEXT_MAX_CHARS: Final = 200
+SEARCHED_EVENTS_MAX: Final = 8
 SEARCH_WAIT_S: Final = 1.0  # how long a search waits for an event to be indexed
-SEARCH_EVENT_S: Final = 5.0  # the time budget for decrypting one event's search texts
-SEARCH_ROWS_AT_ONCE: Final = 5_000  # cached texts that are compared before other tasks run
-SEARCH_NOTES_REREAD_MS: Final = 300_000  # a note whose write is slow may appear with such an old time
-SEARCH_ALL_S: Final = 2.0  # the time budget of a search across events
-SEARCH_ALL_EVENTS: Final = 20  # events in the response to that search
-SEARCH_ALL_ORDERS: Final = 5  # orders per event in that response
 SEARCH_CACHED_ROWS_MAX: Final = 250_000  # in a process's cache of search texts, and in its search index
-SEARCH_EVENT_ROWS: Final = 10  # what an event's settings count as
-SEARCH_LOADS_AT_ONCE: Final = 8
-SEARCH_REPLAYED_FACTS_MAX: Final = 10_000  # beyond these and its own rows, an index is loaded again
 SUMMARY_DECRYPTED_MAX: Final = 500  # registrations that a summary waits for, for tags and suspicious orders
-SUMMARY_TAGS_WAIT_S: Final = 0.1  # in a larger event
-SEARCH_TIMEOUT_S: Final = 20.0
-ANSWERS_LISTED_MAX: Final = 500  # different answers to a question in a report, the most frequent ones
-ANSWER_LISTED_MAX_CHARS: Final = 300
-
-# Tasks and their notifications
-TASK_LINKED_ORDERS_MAX: Final = 40  # order ids in the link of a task, which must fit a chat message
+EVENTS_READ_AT_ONCE: Final = 50  # before other tasks run
+RECENT_EVENTS: Final = 100  # past events on a menu's page, and whose typed codes the door recognizes
 TASK_CASES_MAX: Final = 500  # case ids stored per task
-TASK_PAYMENTS_READ: Final = 20  # an event's newest online payments, to find the last one that was tried
-TASK_EVENTS_FOLLOWED_MAX: Final = 100_000  # events whose last fact a process remembers
 TASK_WATCHED_MS: Final = RESCHEDULE_AFTER_END_MS + DAY_MS  # how long the task list reads an ended event
-TASK_ORGANIZERS_MAX: Final = 100_000  # reviewed after a start; others after their next fact
-TASK_REQUEST_S: Final = 0.3  # the time budget for recounting changed events in a request
-TASK_REVIEW_S: Final = 5.0  # the same for a review in the background
-TASK_ROWS_WAIT_S: Final = 1.0  # for an event's order rows, if they are far behind
-TASK_POLL_S: Final = 10.0
-TASK_QUIET_MS: Final = 2_000  # how long an event must be unchanged before a review counts it
-TASK_IDLE_MS: Final = 120_000  # between reviews without facts; also the lease of a review
-TASK_PAUSE_FACTOR: Final = 50  # the pause after a review, as a multiple of its duration
 TASK_PAUSE_MAX_MS: Final = 300_000
-TASK_BATCH_MS: Final = 300_000  # between two notifications of an organization
-TASK_GROWTH_MS: Final = 3_600_000  # before further cases of an open task are notified
-TASK_REMINDER_MS: Final = 2 * 86_400_000  # before a task's deadline
-TASK_FIRST_REPEAT_MS: Final = 7 * 86_400_000  # before a task that is still open is notified again
-TASK_REPEAT_MS: Final = 30 * 86_400_000  # between its further notifications
-TASK_STATEMENT_MS: Final = 86_400_000  # before a reservation expires, a bank statement is requested
-TASK_STATEMENT_VALID_MS: Final = 2 * 86_400_000  # unless one was imported within this time before it expires
-SUMMARY_HOUR: Final = 7
-NEWS_LINES_MAX: Final = 50  # tasks or events in a mail or webhook
-CHAT_TASKS_MAX: Final = 4  # in a message; ntfy turns more than 4,096 bytes into an attachment
-CHAT_SUBJECT_MAX_CHARS: Final = 120
 
-# -- background jobs -----------------------------------------------------------------------------
-JOBS_AT_ONCE: Final = 2
-JOB_POLL_S: Final = 1.0  # between a process's queries for the due times of all its workers
-WORK_SLEEP_MAX_S: Final = 60.0  # then a worker looks for due records even if nothing has woken it
-JOB_LEASE_S: Final = 20.0
-JOB_RENEW_S: Final = 5.0  # also how long a step goes on after somebody stopped the job
-JOB_TIME_SLICE_S: Final = 20.0  # after that, the next organizer has a turn
-JOB_CLOSE_S: Final = 2.0  # how long a stopping process waits for its running steps
-JOB_TURNS_MAX: Final = 500  # organizers whose turns a process remembers
-JOB_CRASHES_MAX: Final = 3  # process crashes during one step before the job backs off
-JOB_KEPT_DAYS: Final = 30
-JOB_PREVIEW_DAYS: Final = 1
-JOB_PREVIEW_WAIT_S: Final = 2.0
-JOB_REQUESTS_AT_ONCE: Final = 256
-JOB_REQUESTS_UNDER_LOAD: Final = 4  # while people register
-JOB_CHUNK: Final = 250
-JOB_REPORT_ROWS: Final = 1_000  # in one document
-FILE_KEPT_DAYS: Final = 1
-WORK_LEASE_S: Final = 30.0  # how long a process's claim on a due record lasts
-GROUP_COMMIT_MAX: Final = 200  # statements in one transaction of SQLite, which run on the event loop
-WORK_GATHER_S: Final = 0.1  # while all workers are busy, those that finish within this time claim together
-WORK_AT_ONCE: Final = 20
-RETRY_MIN_S: Final = 2.0
-RETRY_OUTAGE_MAX_S: Final = 20.0  # so that work resumes soon after an outage
-RETRY_MAX_S: Final = 300.0  # after other failures
-RETRY_OFFER_EVERY: Final = 8  # failures of stalled work between two offers to other processes
-RETRY_OFFERS_MAX: Final = 100  # open offers of one process
-STALLED_AFTER_S: Final = 120  # then organizers see work that is overdue or failing
-STALL_KEPT_S: Final = 30 * 24 * 3_600  # after the last failure; longer than a server is down
-STALLS_READ_MAX: Final = 100  # of one kind
-DOCUMENTS_EXPIRE_S: Final = 60.0
-
-# -- readers of facts: the journal and the reactions ---------------------------------------------
-READER_STANDBY_S: Final = 2.5  # how much longer facts wait in a process that leaves the work to another one
-READER_TAKEOVER_S: Final = 1.5  # a writer is replaced if facts wait so long and its cursor does not move
-READER_POLL_S: Final = 0.05  # while a request waits for the writer
-READER_RETRY_MAX_S: Final = 30.0
-READER_PAGE_FACTS: Final = 200  # between two writes of the cursor
-READER_BUFFERED_FACTS_MAX: Final = 10_000  # relevant facts in memory; older ones are read from the ledger
-READER_SKIPPED_FACTS_MAX: Final = 2_000  # irrelevant facts after which the cursor is saved
-REACTION_DELAY_S: Final = 0.1  # facts that arrive within this time are handled together
-REACTION_CURSOR_S: Final = 20.0  # a cursor that is behind the ledger for so long is moved
-REACTION_LAG_MAX_S: Final = 120  # then operators are alerted; a healthy cursor lags by up to a minute
-
-# -- the stored journal --------------------------------------------------------------------------
-ORDER_ROWS_DELAY_S: Final = 2.0  # facts that arrive within this time share a transaction, unless a page waits
-ORDER_ROWS_BACKLOG_FACTS: Final = 2_500  # if more facts wait, a small event is read from the ledger
-ORDER_ROWS_SCANNED_MAX: Final = 3_000  # an event with fewer registrations is small
-ORDER_ROWS_VAULT_WAIT_S: Final = 0.25  # then rows are written without their search texts
-ORDER_ROWS_PAGE: Final = 64  # registrations that are read, and perhaps decrypted, without a pause
-JOURNAL_DELAY_S: Final = 0.5  # facts that arrive within this time share a transaction
-JOURNAL_PAGE_ROWS: Final = 500
-OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal
-REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # the search window before the new registration
-REBOOKING_RECORD_AFTER_MS: Final = 3_600_000  # the search window after it, because clocks differ
-AUDIT_PROBLEMS_SHOWN: Final = 10  # of each kind
-AUDIT_JOBS_DUE_MS: Final = 3_600_000  # a job that is due within this time counts as running
-AUDIT_JOBS_MAX: Final = 10_000
-ORDER_REGISTRATIONS_MAX: Final = 2_000  # registrations read per order
-
-# -- idempotency keys that are not on the log ------------------------------------------------------
-IDEMPOTENCY_KEY_DAYS: Final = 30
-PUBLIC_IDEMPOTENCY_KEY_DAYS: Final = 1  # without an API key
-IDEMPOTENCY_WAIT_S: Final = 10.0  # for a concurrent request with the same key
-UPLOAD_TIMEOUT_S: Final = 600.0
-UPLOAD_DROPPED_MAX_BYTES: Final = 512 * 1024 * 1024  # a refused file up to this size is still received
-UPLOAD_FIELDS_MAX: Final = 1_000
-UPLOAD_HEADERS_MAX_BYTES: Final = 1_024  # of one field
-
-QUESTION_HELP_MAX_CHARS: Final = 1_000
-AGE_MAX_YEARS: Final = 150
-ADULT_MIN_AGE: Final = 18
-ANSWER_FILE_MAX_BYTES: Final = 10 * 1024 * 1024
-ANSWER_FILE_NAME_MAX_CHARS: Final = 60
-ANSWER_FILE_PART_BYTES: Final = 128 * 1024  # a file counts as at least one part, which bounds their number
-ANSWER_FILE_USES_MAX: Final = 2_000  # each date of a booking and each visit of a pass is a use
-ANSWER_FILES_AT_ONCE_MAX_BYTES: Final = 42 * 1024 * 1024  # in a form without JavaScript, or a person's export
-ANSWER_FILES_DEFAULT_BYTES: Final = 5 * 1024**3  # of one organizer
-BLANK_FORM_MAX_BYTES: Final = 2 * 1024 * 1024
-BLANK_FORMS_MAX: Final = 50  # of one organizer
-MISSING_FILES_LISTED_MAX: Final = 1_000
-UNUSED_UPLOADS_MAX_BYTES: Final = 1024**3  # of one organizer
-UNUSED_UPLOADS_NETWORK_MAX_BYTES: Final = 200 * 1024 * 1024
-UNUSED_UPLOAD_KEPT_MS: Final = 24 * 3_600_000
-UNDECIDED_UPLOAD_KEPT_MS: Final = 72 * 3_600_000
-ANSWER_FILE_REVIEW_MS: Final = 60_000  # after an order or an erasure; otherwise daily
-
-# -- the audit log -------------------------------------------------------------------------------
-AUDIT_LOG_DAYS: Final = 365
-AUDIT_DELAY_S: Final = 0.5
-AUDIT_WAITING_MAX: Final = 20_000  # changes that wait to be stored; more are lost
-AUDIT_SCANNED_MAX: Final = 5_000  # entries scanned per request
-
-# -- history and notes of a registration ---------------------------------------------------------
-HISTORY_MAX_ROWS: Final = 200
-NOTE_MAX_CHARS: Final = 5_000
-TAG_MAX_CHARS: Final = 50
-TAGS_MAX: Final = 20
-TAGS_SHOWN_MAX: Final = 100  # of an event's tags, the most frequent ones
-NOTE_CHANGES_KEPT: Final = 100  # of one registration; older ones are deleted
-
-# -- spreadsheets --------------------------------------------------------------------------------
-SPREADSHEET_TASKS: Final = 2
+# -- imports and spreadsheets --------------------------------------------------------------------
+IMPORT_MAX_BYTES: Final = 64 * 1024 * 1024
+IMPORT_MAX_ROWS: Final = 100_000
+IMPORT_IN_FLIGHT: Final = 256  # commands of an import that await their decision at once
+IMPORT_STATUSES_MAX: Final = 40  # distinct values that the organizer can map
+IMPORT_GUESS_ROWS: Final = 200  # rows sampled to detect a column's meaning
+IMPORT_TICKET_NAMES_MAX: Final = 100  # distinct values that the organizer can map
+IMPORT_TICKET_NAME_MAX_CHARS: Final = 200
 SPREADSHEET_MEMORY_MAX_BYTES: Final = 512 * 1024 * 1024
 SPREADSHEET_UNPACKED_MAX_BYTES: Final = 256 * 1024 * 1024
 SPREADSHEET_READ_CPU_S: Final = 30
 SPREADSHEET_READ_TOTAL_S: Final = 120.0
 SPREADSHEET_READ_FILE_MAX_BYTES: Final = 128 * 1024 * 1024
-SPREADSHEET_WRITE_CPU_S: Final = 900
-SPREADSHEET_WRITE_TOTAL_S: Final = 3_600.0
-SPREADSHEET_WRITE_FILE_MAX_BYTES: Final = 4 * 1024 * 1024 * 1024
-BANK_FILES_MAX: Final = 400  # in an archive: a statement for each day
-BANK_ARCHIVE_ROWS_MAX: Final = 200_000  # rows in all files of an archive, including duplicates
 SPREADSHEET_COLUMNS_MAX: Final = 500
 SPREADSHEET_CELL_MAX_CHARS: Final = 32_767  # as Excel has it
 SPREADSHEET_HEADER_ROWS_MAX: Final = 30  # the column names are searched in these rows
 
-# -- badges, lists and tickets as PDF -------------------------------------------------------------
+# -- badges, lists and tickets as PDF ------------------------------------------------------------
 PRINTED_ANSWERS_MAX: Final = 5
 """The columns with answers that fit on a printed list."""
 PRINTED_MAX: Final = 100_000  # badges, or people on a list
-BADGES_PER_BATCH: Final = 500  # badges typeset at once; longer files are sent in parts
-ATTENDEES_PER_BATCH: Final = 2_500  # people on an attendance list who are typeset at once
 TICKET_FILES_AT_ONCE: Final = 20  # concurrent downloads of ticket PDFs
 LABELS_SKIPPED_MAX: Final = 100
 CERTIFICATE_MAX_CHARS: Final = 2_000
-PDF_MEMORY_MAX_BYTES: Final = (
-    4 * 1024 * 1024 * 1024
-)  # address space; the text engine reserves more than it uses
-PDF_MAX_BYTES: Final = 64 * 1024 * 1024
-PDF_CPU_S: Final = 120
-PDF_TOTAL_S: Final = 300.0
-PDF_WARM_S: Final = 60.0
-WARM_WORKER_MAX_BYTES: Final = 256 * 1024 * 1024
-WORKER_DISK_FREE_BYTES: Final = 32 * 1024 * 1024  # with less, workers keep their files in memory
-WARM_WORKER_CPU_S: Final = 20
-PDF_IDLE_S: Final = 3_600.0  # the timeout for PDFs that are rendered at idle priority
 
-# -- messages to people of earlier events ----------------------------------------------------------
-EARLIER_EVENTS_MAX: Final = 10
-EARLIER_EVENTS_SHOWN: Final = 30
-PAST_ATTENDEES_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
-PAST_ATTENDEE_COUNT_TTL_S: Final = 60.0
-PAST_ATTENDEES_BATCH_SIZE: Final = 50
-CONSENT_REVIEW_PAUSE_MS: Final = 120_000  # so that one review covers the many unsubscriptions after a mailing
-
-# -- members, sign-in and API keys ---------------------------------------------------------------
-SIGN_IN_LINK_S: Final = 15 * 60
-INVITATION_S: Final = 7 * 24 * 3_600
-SIGN_INS_KEPT_S: Final = 30 * 24 * 3_600  # longer than any link works
-SIGN_IN_WINDOW_S: Final = 15 * 60
-SIGN_INS_PER_ADDRESS: Final = 5  # sign-in mails per window
-SIGN_INS_PER_NETWORK: Final = 200  # higher, since a company may share one network
-PASSKEYS_PER_MEMBER_MAX: Final = 20
-PASSKEY_ANSWER_S: Final = 5 * 60
-SESSIONS_PER_MEMBER_MAX: Final = 50
-MEMBERS_PER_ORGANIZER_MAX: Final = 500
-EVENTS_PER_MEMBER_MAX: Final = 100
-ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks, commands and the start page
-ORGANIZERS_OFFERED_MAX: Final = 50  # existing organizers that the first member can choose from
-API_KEYS_PER_ORGANIZER_MAX: Final = 100
-# -- branding, websites and public lists ---------------------------------------------------------
-BRANDING_FRESH_S: Final = 1.0  # how long other processes may show the previous branding
+# -- public pages --------------------------------------------------------------------------------
+FEW_TICKETS_LEFT: Final = 20
+"""The event page shows the number of remaining tickets once it is at most this number."""
+LISTED_PAST_DAYS: Final = 90  # how long the calendar keeps events that are over
+PAGE_SHARED_S: Final = 3
+"""How long proxies may keep a public page. An organizer behind one sees a change this much later."""
+STALE_AFTER_WAIT_S: Final = 1.0
+"""How long a public page waits for the database before it uses the last known values."""
+EVENT_PAGE_FRESH_S: Final = 10.0
+"""After how long the page of an unchanged event is rendered again, for its deadlines."""
+SERIES_PAGE_FRESH_S: Final = 1.0
+CHECKOUT_VIEW_FRESH_S: Final = 1.0
+"""The maximum age of the free-seat counts shown in the second checkout step."""
 EVENT_LIST_FRESH_S: Final = 5.0
+PAGES_CACHED: Final = 200
+EVENTS_PRELOADED_MAX: Final = 500  # the open events that end first
+
+# -- branding, images and websites ---------------------------------------------------------------
+BRANDING_FRESH_S: Final = 1.0  # how long other processes may show the previous branding
 BRANDINGS_CACHED: Final = 1_000
 LEGAL_TEXT_MAX_CHARS: Final = 50_000  # one of this length fits a request
 IMAGE_MAX_BYTES: Final = 64 * 1024 * 1024
@@ -774,193 +401,43 @@ CARD_SECTIONS_MAX: Final = 10
 CARDS_PER_SECTION_MAX: Final = 50
 PRESENTATION_TEXT_MAX_CHARS: Final = 2_000
 PRESENTATION_MAX_BYTES: Final = 256 * 1024  # of a request, with all translations
-SAVED_MAILS_SHOWN: Final = 25  # on one page, for which each mail is read and parsed
 SHORT_ADDRESS_MAX_CHARS: Final = 40
 ALIASES_MAX: Final = 10  # of an organizer, including the earlier ones
 SHORT_ADDRESSES_PER_EVENT_MAX: Final = 20
 SITES_MAX: Final = 20
 SITE_MAX_CHARS: Final = 200
-RETURN_URL_MAX_CHARS: Final = 2_000
-JOIN_URL_MAX_CHARS: Final = 2_000
 UNLISTED_MAX: Final = 1_000
-DRAFT_DAYS: Final = 30
-DRAFT_FIELDS_MAX: Final = 200
-DRAFTS_SHOWN: Final = 10
-PREVIEW_DAYS: Final = 365  # how long the link to a draft works at most
-EVENTS_SHOWN: Final = 48  # on a page of the console
-COMPARED_EVENTS_MAX: Final = 50  # events offered for comparison
-EVENTS_READ_AT_ONCE: Final = 50  # before other tasks run
-RECENT_EVENTS: Final = 100  # past events on a menu's page, and whose typed codes the door recognizes
-LISTED_PAST_DAYS: Final = 90  # how long the calendar keeps events that are over
 
-# -- personal data -------------------------------------------------------------------------------
-KEY_BLOCK: Final = 10_000
-KEYS_RESERVED_LOW: Final = 20_000
-REFUSED_KEYS_DAYS: Final = 30
+# -- members, sign-in and API keys ---------------------------------------------------------------
+SIGN_IN_LINK_S: Final = 15 * 60
+INVITATION_S: Final = 7 * 24 * 3_600
+SIGN_INS_KEPT_S: Final = 30 * 24 * 3_600  # longer than any link works
+SIGN_IN_WINDOW_S: Final = 15 * 60
+SIGN_INS_PER_ADDRESS: Final = 5  # sign-in mails per window
+SIGN_INS_PER_NETWORK: Final = 200  # higher, since a company may share one network
+PASSKEYS_PER_MEMBER_MAX: Final = 20
+PASSKEY_ANSWER_S: Final = 5 * 60
+SESSIONS_PER_MEMBER_MAX: Final = 50
+MEMBERS_PER_ORGANIZER_MAX: Final = 500
+EVENTS_PER_MEMBER_MAX: Final = 100
+ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks, commands and the start page
+API_KEYS_PER_ORGANIZER_MAX: Final = 100
+AUDIT_LOG_DAYS: Final = 365
 
-# -- notices -------------------------------------------------------------------------------------
-NOTICE_BATCH_MAX: Final = 500
-NOTICE_CLAIM_MAX: Final = 64
-NOTICE_LEASE_S: Final = 60.0
-SEND_TIMEOUT_S: Final = 30.0
-MAIL_ATTEMPTS_MAX: Final = 8
-MAIL_RETRY_S: Final = (0.0, 5.0, 30.0, 120.0, 600.0, 3_600.0, 14_400.0, 43_200.0)
-PAYMENT_REQUEST_DELAY_MS: Final = 300_000  # buyers who pay online within this time get no request
-PAYMENT_REQUEST_HOLD_PARTS: Final = 3  # the delay is at most the hold's length divided by this number
-# An order's later mails wait for an earlier mail that is due within MAIL_ORDER_WAIT_MS, unless that mail has
-# been claimed MAIL_ORDER_CLAIMS_MAX times. `notification_claims.sql` repeats both numbers.
-MAIL_ORDER_WAIT_MS: Final = 900_000
-MAIL_ORDER_CLAIMS_MAX: Final = 120
-MAIL_ORDER_POLL_MS: Final = 250  # while earlier mails of the order may not be planned yet
-MAIL_RETRY_JITTER: Final = 0.2
-MAIL_RETRY_AFTER_MAX_S: Final = 4 * 3_600.0
-MAIL_CONNECTIONS_MAX: Final = 8
-MAIL_CONNECTION_IDLE_S: Final = 30.0
-MAIL_ACCOUNT_CONNECTIONS: Final = 3  # mailbox providers allow only a few
-MAIL_ACCOUNT_IN_FLIGHT: Final = 8
-MAIL_ACCOUNTS_CONNECTED_MAX: Final = 32
-MAIL_ACCOUNT_CHECK_S: Final = 10
-MAIL_ACCOUNT_FIELD_MAX_CHARS: Final = 253
-MAIL_BUDGET_MAX: Final = 10_000_000
-MAIL_BUDGET_MARGIN_MS: Final = 5_000  # a mail reaches its provider a little after it was counted
-MAIL_BUDGET_WAIT_MAX_MS: Final = 3_600_000  # the operator may have raised the budget meanwhile
-MAIL_URGENT_RESERVE_MAX: Final = 5  # tickets leave so many of a day's mails for sign-in links and tasks
-MAIL_BUDGET_POLL_MS: Final = 5_000
-MAIL_FORECAST_MAX_MS: Final = 3_650 * DAY_MS
-MAIL_TOKEN_MAX_BYTES: Final = 32 * 1024
-IMAP_POLL_MS: Final = 120_000
-IMAP_SESSION_S: Final = 20.0
-IMAP_SESSION_MAX_BYTES: Final = 16 * 1024 * 1024
-IMAP_MAILS_PER_SESSION: Final = 200
-IMAP_REPORTS_PER_SESSION: Final = 10
-IMAP_HISTORY_DAYS: Final = 7
-BLAME_RECIPIENTS: Final = 3  # recipients in a row with the same ambiguous refusal put the account at fault
-BLAME_OVERTAKEN: Final = 3  # a refused mail is at fault once other mail has succeeded this often
-BLAME_PROMPT_S: Final = 60.0  # one success suffices if it follows the refusal this soon
-BLAME_PROMPT_REFUSALS: Final = 3  # refusals needed in that case, so that retries outlast a per-minute limit
-BLAME_RETRY_S: Final = (5.0, 30.0, 120.0, 600.0, *[3_600.0] * 25)  # outlasts a daily limit
-BLAME_SUSPECTS_MAX: Final = 1_000  # for each account
-MAIL_STATE_FRESH_S: Final = 1.0
-UNSENT_MAILS_PAGE: Final = 1_000
-UNSENT_BOOKING_MAILS_MS: Final = 90 * DAY_MS  # older ones are not sent when mail begins to work
-FAN_OUT_PAGE: Final = 500
-FAN_OUT_JOBS: Final = 16
-NOTICE_CHUNK: Final = 4
-NOTICE_IN_FLIGHT_MAX: Final = 2 * NOTICE_CLAIM_MAX
-NOTICE_POLL_S: Final = 2.0
-NOTICE_BULK_EVERY: Final = 8  # one in so many claims of a target ignores priorities, so bulk mail advances
-NOTICE_LISTING_ENTRIES_MAX: Final = 2_000  # a list of lanes that took more index entries to read is reused
-NOTICE_LISTING_REUSE_MS: Final = 500
-NOTICE_CLOCK_FRESH_S: Final = 5.0
-NOTICE_CLOCK_ANSWER_S: Final = 2.0  # a slower answer makes the store's clock too inexact
-NOTICE_APART_MAX_S: Final = 30.0  # the longest pause in claiming, which lets other processes take over
-FACTS_POLL_S: Final = 5.0
-NOTICE_LINGER_S: Final = 0.02
-PLAN_LINGER_S: Final = 0.1  # facts that arrive meanwhile share seven calls to the stores
-# On one machine, mails wait for up to RUSH_DELAY_S while at least CROWD_HELD requests are open, and each step
-# of a job for up to CROWD_FIRST_S.
-RUSH_OPEN_REQUESTS: Final = 8
-RUSH_DELAY_S: Final = 30.0
-RUSH_YIELD_MAX_S: Final = 10.0
-NOTICE_GAUGE_S: Final = 5.0
-NOTICE_RECENT_MAX: Final = 16_384  # about 2 KB each
-NOTICE_HINTS_MAX: Final = 40 * NOTICE_BATCH_MAX
-EVENT_FRESH_S: Final = 5.0
+# -- messages of organizers ----------------------------------------------------------------------
+MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer
+MESSAGE_LANGUAGES_MAX: Final = 16
+MESSAGES_PER_EVENT_MAX: Final = 200
+MESSAGE_RECIPIENTS_KEPT_DAYS: Final = 30  # so that a message to several dates reaches nobody twice
+PINNED_MESSAGE_DAYS: Final = 90  # after the event's end, or after sending if that is later
+MESSAGES_CACHED: Final = 16
+MESSAGE_PORTION_MIN: Final = 20  # people to whom a message goes at once; more while mails leave quickly
+MESSAGE_PORTION_MAX: Final = 500
+MESSAGE_AHEAD_H: Final = 90 * 24
+EARLIER_EVENTS_MAX: Final = 10
+PAST_ATTENDEES_BATCH_SIZE: Final = 50
 
-# -- attempts, destinations and admin actions ----------------------------------------------------
-ATTEMPTS_KEPT_MAX: Final = 50
-WEBHOOK_RETRY_S: Final = (  # Standard Webhooks, the schedule of its specification
-    *(0.0, 5.0, 300.0, 1_800.0, 7_200.0, 18_000.0, 36_000.0, 50_400.0, 72_000.0, 86_400.0),
-)
-WEBHOOK_ATTEMPTS_MAX: Final = 10
-WEBHOOK_RETRY_AFTER_MAX_S: Final = 24 * 3_600.0
-REQUEUE_DELAY_MAX_S: Final = 600.0
-WEBHOOKS_IN_FLIGHT_MAX: Final = 1_024
-WEBHOOKS_CLAIM_MAX: Final = 256
-WEBHOOKS_PER_ENDPOINT: Final = 8
-WEBHOOKS_PER_ENDPOINT_MAX: Final = 128
-WEBHOOKS_PER_SLOW_ENDPOINT: Final = 4
-SLOW_TARGET_S: Final = 1.0
-BREAKER_FAILURES: Final = 5
-BREAKER_PAUSE_S: Final = 10.0
-BREAKER_PAUSE_MAX_S: Final = 3_600.0
-RELAY_PAUSE_MAX_S: Final = 60.0  # all mail waits for the relay, so it is tried more often
-TARGETS_FRESH_S: Final = 1.0
-THROTTLED_MAX_S: Final = 3_600.0
-ACTION_PAGE: Final = 500
-ACTION_POLL_S: Final = 1.0
-ACTION_POLLS_PER_PROGRESS_READ: Final = 10
-POSTGRES_BACKGROUND_SHARE: Final = 0.25  # of a pool's connections; the others are kept for requests
-POSTGRES_PLANS_KEPT_S: Final = 10.0  # a connection discards its plans at most this often
-POSTGRES_ANSWER_FRESH_S: Final = 1.0  # how long any successful call replaces a readiness probe
-ACTION_IDS_MAX: Final = 1_000
-TICKET_RESEND_INTERVAL_S: Final = (
-    600  # an address gets its tickets of an event again at most once in this time
-)
-TICKET_REQUEST_INTERVAL_S: Final = 2  # interval between ticket requests from one network for an event
-TICKET_REQUEST_BURST: Final = 300  # the burst size for that rate
-MAIL_LIMIT_WINDOW_MS: Final = DAY_MS  # the window for the per-mailbox limits on visitor-triggered mail
-MAILS_PER_MAILBOX_MAX: Final = 5  # mails of each kind, and registrations for one event
-TICKET_MAILS_PER_MAILBOX_MAX: Final = 20  # registrations and transferred tickets in total
-OFFER_MAILS_PER_MAILBOX_MAX: Final = 40  # waitlist offers for combined orders: enough for a school class
-COMBINED_MAIL_DAYS: Final = 30  # how long the link in a combined mail works, and a lifted limit stays so
-MAIL_UNDECIDED_COUNTED_MS: Final = 600_000  # how long a command without a decision counts as such a mail
-MAILBOXES_REMEMBERED_MAX: Final = 20_000  # mailboxes whose first ticket mail is counted only in memory
-ADDRESS_CHANGE_INTERVAL_S: Final = 60  # interval between requests to change a registration's address
-ADDRESS_CHANGE_BURST: Final = 5  # the burst size for that rate
-ADDRESS_LINK_H: Final = 24  # how long the link that confirms a new address works
-MY_TICKETS_INTERVAL_S: Final = 20  # interval between "my tickets" requests from one network
-MY_TICKETS_BURST: Final = 30  # the burst size for that rate
-TRANSFER_TAKES_MS: Final = 3 * DAY_MS  # the duration of a bank transfer, including a weekend
-TRANSFER_DUE_LEAD_MS: Final = DAY_MS  # between a transfer's deadline and the start
-TRANSFER_GRACE_LEAD_MS: Final = 3_600_000  # between the end of a grace period and the start
-TRANSFER_GRACE_DAYS: Final = 7
-QUANTITY_DISCOUNTS_MAX: Final = 5
-MY_TICKETS_KEPT_MS: Final = 30 * DAY_MS  # after an event, its registrations are still found for so long
-MY_TICKETS_LINKS_MAX: Final = 50  # links in one mail
-TICKETS_FOUND_MAX: Final = 2_000  # a lookup ends when it has found so many registrations
-MY_TICKETS_FRESH_S: Final = 10.0  # how long the list of upcoming events is cached
-TICKET_RESEND_ORDERS_MAX: Final = 20  # registrations of an address in an event whose tickets are sent again
-ENDPOINT_GIVE_UP_S: Final = 5 * 24 * 3_600.0
-
-# -- webhooks ------------------------------------------------------------------------------------
-NOWHERE: Final = ("nowhere",)  # as the allowed networks, it refuses even public addresses
-OUTBOUND_TIMEOUT_S: Final = 15.0
-OUTBOUND_CONNECT_S: Final = 5.0
-OUTBOUND_SILENCE_S: Final = 20.0  # of providers, wallets and sign-in, while connecting or responding
-WEBHOOK_EXCERPT_BYTES: Final = 1024
-WEBHOOK_EXCERPT_S: Final = 1.0
-OUTBOUND_HEAD_MAX_BYTES: Final = 32 * 1024
-OUTBOUND_CONNECTIONS_PER_HOST: Final = 128
-OUTBOUND_CONNECTION_IDLE_S: Final = (
-    4.0  # many servers close after 5 s; a request sent then may or may not have arrived
-)
-OUTBOUND_LOOKUPS_MAX: Final = 8
-WEBHOOK_LOOKUP_S: Final = 3.0
-OUTBOUND_NAMES_KEPT_S: Final = 10
-WEBHOOK_URL_MAX_CHARS: Final = 2_048
-WEBHOOK_SECRETS_MAX: Final = 4
-WEBHOOK_OVERLAP_S: Final = 24 * 3_600
-WEBHOOK_OVERLAP_MAX_S: Final = 30 * 24 * 3_600
-ENDPOINTS_PER_ORGANIZER_MAX: Final = 50
-IGNORED_FIELDS_NAMED_MAX: Final = 50  # so that the header fits the buffers of proxies
-CHANGES_POLL_S: Final = 0.1  # while a strong read of the changes waits for facts to be published
-FACTS_SCANNED_MAX: Final = 2_000
-FACTS_CURSOR_MAX_CHARS: Final = 6_000
-
-# -- suppression and reports of mail servers -----------------------------------------------------
-REPORT_MAX_BYTES: Final = 1024 * 1024
-REPORT_HEADERS_MAX_BYTES: Final = 64 * 1024
-REPORT_FIELD_MAX_CHARS: Final = 1_000
-REPORT_RECIPIENTS_MAX: Final = 100
-REPORT_TEXT_MAX_CHARS: Final = 4_000  # of a refusal or a failure notice, which are searched for its cause
-REPORT_PARTS_MAX: Final = 8  # on each level of a multipart report
-REPORT_DEPTH_MAX: Final = 3  # levels
-SENDING_LIMIT_RETRY_MS: Final = 3_600_000  # after a bounce that reports the account's limit
-SENDING_LIMIT_ATTEMPTS: Final = 72  # outlasts three daily limits
-SUPPRESSION_DETAIL_MAX_CHARS: Final = 200
-
-# -- organizers' templates -----------------------------------------------------------------------
+# -- mail templates ------------------------------------------------------------------------------
 TEMPLATE_MAX_CHARS: Final = 24_000
 TEMPLATE_SUBJECT_MAX_CHARS: Final = 500
 TEMPLATE_LOOP_MAX: Final = 1_000
@@ -969,77 +446,244 @@ TEMPLATE_OUTPUT_MAX_CHARS: Final = 200_000
 TEMPLATE_DEPTH_MAX: Final = 25
 TEMPLATES_PER_ORGANIZER_MAX: Final = 500
 
-# -- series --------------------------------------------------------------------------------------
-SERIES_DATES_MAX: Final = 1_000  # upcoming dates per series
-SERIES_YEAR_MAX: Final = 2999  # far from where date arithmetic overflows
-SERIES_AHEAD_DAYS: Final = 122  # how far ahead the dates of an endless series are created
-SERIES_PLANNED_DAYS: Final = 366  # how far ahead the console lets dates of an endless series be left out
-SERIES_CHECK_MS: Final = 6 * 3_600_000  # between checks of a series that is up to date
-SERIES_RECHECK_MS: Final = 10 * 60_000  # between checks while dates are created or a warning may be due
-SERIES_COMPARED_DATES: Final = 5  # the last dates, whose common messages and design a new date gets
-SERIES_CHUNK: Final = 50  # dates that a job makes together
-SERIES_PEOPLE_ROWS_MAX: Final = 2_000  # registrations that one page of a series' people reads
-SERIES_MESSAGES_PAST_DAYS: Final = 30  # how long a series lists the messages of a past date
-SERIES_MESSAGES_DATES_MAX: Final = 100  # dates whose messages a series lists
-SERIES_LISTED_DATES_MAX: Final = 6  # upcoming dates that the public page lists without a calendar
-SERIES_PER_ORGANIZER_MAX: Final = 1_000
-SERIES_IN_FEED_MAX: Final = (
-    100  # the next dates of a series in a calendar feed, which is read again each hour
-)
-TICKET_DAYS_LISTED_MAX: Final = 16  # dates that fit on a printed ticket
+# -- mails about orders --------------------------------------------------------------------------
+REMINDERS_MAX: Final = 5
+REMINDER_MAX_H: Final = 90 * 24
+REMINDERS_DEFAULT_H: Final = (24,)
+PAYMENT_REQUEST_DELAY_MS: Final = 300_000  # buyers who pay online within this time get no request
+PAYMENT_REQUEST_HOLD_PARTS: Final = 3  # the delay is at most the hold's length divided by this number
+# An order's later mails wait for an earlier mail that is due within MAIL_ORDER_WAIT_MS, unless that mail has
+# been claimed MAIL_ORDER_CLAIMS_MAX times. `notification_claims.sql` repeats both numbers.
+MAIL_ORDER_WAIT_MS: Final = 900_000
+MAIL_ORDER_CLAIMS_MAX: Final = 120
 MAIL_INVITATIONS_MAX: Final = 10  # calendar files in one mail; more entries share one file
-SERIES_RULE_MAX_CHARS: Final = 4_000  # with pasted EXDATE lines; also of one such line
-SERIES_SEARCHED_MAX: Final = 10_000  # occurrences of a rule among which an exception's one is looked up
-SERIES_WARN_DAYS_MAX: Final = 90
+UNSENT_BOOKING_MAILS_MS: Final = 90 * DAY_MS  # older ones are not sent when mail begins to work
 
-# -- invitations to events -----------------------------------------------------------------------
-ONLINE_SEATS: Final = 10_000  # of a new online event, unless the organizer enters a number
-INVITATIONS_AT_ONCE_MAX: Final = 5_000
-INVITATIONS_PER_EVENT_MAX: Final = 100_000  # including revoked invitations
-INVITATIONS_PER_DAY: Final = 10_000  # of an organizer, with reminders; the others wait for the next day
-INVITATIONS_PER_BLOCK: Final = 250  # never changes: the number of an invitation names its stored block
-INVITATIONS_PER_STEP: Final = 100
-INVITATION_JOB_DELAY_MS: Final = 60_000  # then the job starts even if its request has failed
-INVITATION_LIST_MAX_BYTES: Final = 1024 * 1024
-INVITATION_MESSAGE_MAX_CHARS: Final = 2_000
-INVITATION_PREVIEW_ROWS: Final = 20  # invitees shown besides the doubtful ones
-PASTED_COLUMNS_MAX: Final = 100  # columns searched for names and addresses
-PASTED_HEADINGS_MAX: Final = 10  # lines that are tested for beginning a table
-INVITATION_REMINDERS_MAX: Final = 2
-INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
-INVITATION_REVIEW_DELAY_S: Final = 2.5  # answers that arrive within this time share a review
+# -- mails that visitors cause -------------------------------------------------------------------
+MAIL_LIMIT_WINDOW_MS: Final = DAY_MS  # the window for the per-mailbox limits on visitor-triggered mail
+MAILS_PER_MAILBOX_MAX: Final = 5  # mails of each kind, and registrations for one event
+TICKET_MAILS_PER_MAILBOX_MAX: Final = 20  # registrations and transferred tickets in total
+OFFER_MAILS_PER_MAILBOX_MAX: Final = 40  # waitlist offers for combined orders: enough for a school class
+COMBINED_MAIL_DAYS: Final = 30  # how long the link in a combined mail works, and a lifted limit stays so
+MAILBOXES_REMEMBERED_MAX: Final = 20_000  # mailboxes whose first ticket mail is counted only in memory
+ADDRESS_CHANGE_INTERVAL_S: Final = 60  # interval between requests to change a registration's address
+ADDRESS_CHANGE_BURST: Final = 5  # the burst size for that rate
+ADDRESS_LINK_H: Final = 24  # how long the link that confirms a new address works
+MY_TICKETS_INTERVAL_S: Final = 20  # interval between "my tickets" requests from one network
+MY_TICKETS_BURST: Final = 30  # the burst size for that rate
+MY_TICKETS_KEPT_MS: Final = 30 * DAY_MS  # after an event, its registrations are still found for so long
+MY_TICKETS_LINKS_MAX: Final = 50  # links in one mail
+TICKET_RESEND_INTERVAL_S: Final = 600  # an address gets its tickets of an event at most once in this time
+TICKET_RESEND_ORDERS_MAX: Final = 20  # registrations of an address in an event whose tickets are sent again
+TICKET_REQUEST_INTERVAL_S: Final = 2  # interval between ticket requests from one network for an event
+TICKET_REQUEST_BURST: Final = 300  # the burst size for that rate
 
-# -- messages of organizers ----------------------------------------------------------------------
-MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer
-MESSAGE_LANGUAGES_MAX: Final = 16
-MESSAGES_PER_EVENT_MAX: Final = 200
-MESSAGE_RECIPIENTS_KEPT_DAYS: Final = 30  # so that a message to several dates reaches nobody twice
-PINNED_MESSAGES_SHOWN: Final = 3  # on one page, the newest
-PINNED_MESSAGE_DAYS: Final = 90  # after the event's end, or after sending if that is later
-CHANGE_NOTE_MAX_CHARS: Final = 500
-SLOT_NOTES_MAX: Final = 50  # an event keeps the notes of this many cancellations of time slots
-CHANGE_SHOWN_DAYS: Final = 14  # on the event's public page
-MESSAGES_CACHED: Final = 16
-MESSAGE_PORTION_MIN: Final = 20  # people to whom a message goes at once; more while mails leave quickly
-MESSAGE_PORTION_MAX: Final = 500
-MESSAGE_BARRIER_LEASE_MS: Final = 300_000  # how long later news waits for a message whose job stands still
-MESSAGE_BACKDATING_MS: Final = 60_000  # longer than a change of an event takes to reach a message's job
-MESSAGE_AHEAD_H: Final = 90 * 24
-MESSAGE_RECHECK_S: Final = 600.0  # how often a scheduled message checks whether its event has moved
+# -- mail accounts and bounces -------------------------------------------------------------------
+MAIL_ATTEMPTS_MAX: Final = 8
+MAIL_RETRY_S: Final = (0.0, 5.0, 30.0, 120.0, 600.0, 3_600.0, 14_400.0, 43_200.0)
+MAIL_RETRY_AFTER_MAX_S: Final = 4 * 3_600.0
+MAIL_CONNECTIONS_MAX: Final = 8
+MAIL_ACCOUNT_CONNECTIONS: Final = 3  # mailbox providers allow only a few
+MAIL_ACCOUNT_CHECK_S: Final = 10
+MAIL_ACCOUNT_FIELD_MAX_CHARS: Final = 253
+MAIL_BUDGET_MAX: Final = 10_000_000
+MAIL_BUDGET_MARGIN_MS: Final = 5_000  # a mail reaches its provider a little after it was counted
+MAIL_URGENT_RESERVE_MAX: Final = 5  # tickets leave so many of a day's mails for sign-in links and tasks
+IMAP_SESSION_S: Final = 20.0
+IMAP_HISTORY_DAYS: Final = 7
+REPORT_MAX_BYTES: Final = 1024 * 1024
+REPORT_TEXT_MAX_CHARS: Final = 4_000  # of a refusal or a failure notice, which are searched for its cause
+SUPPRESSION_DETAIL_MAX_CHARS: Final = 200
 
-# Early failover
+# -- webhooks ------------------------------------------------------------------------------------
+WEBHOOK_URL_MAX_CHARS: Final = 2_048
+WEBHOOK_SECRETS_MAX: Final = 4
+WEBHOOK_OVERLAP_S: Final = 24 * 3_600
+WEBHOOK_OVERLAP_MAX_S: Final = 30 * 24 * 3_600
+ENDPOINTS_PER_ORGANIZER_MAX: Final = 50
+WEBHOOK_RETRY_S: Final = (  # Standard Webhooks, the schedule of its specification
+    *(0.0, 5.0, 300.0, 1_800.0, 7_200.0, 18_000.0, 36_000.0, 50_400.0, 72_000.0, 86_400.0),
+)
+WEBHOOK_ATTEMPTS_MAX: Final = 10
+WEBHOOK_RETRY_AFTER_MAX_S: Final = 24 * 3_600.0
+WEBHOOKS_IN_FLIGHT_MAX: Final = 1_024
+WEBHOOKS_CLAIM_MAX: Final = 256
+WEBHOOKS_PER_ENDPOINT: Final = 8
+WEBHOOKS_PER_ENDPOINT_MAX: Final = 128
+WEBHOOKS_PER_SLOW_ENDPOINT: Final = 4
+WEBHOOK_EXCERPT_BYTES: Final = 1024
+WEBHOOK_LOOKUP_S: Final = 3.0
+ENDPOINT_GIVE_UP_S: Final = 5 * 24 * 3_600.0
 
+# -- sending mails and webhooks ------------------------------------------------------------------
+NOTICE_BATCH_MAX: Final = 500
+NOTICE_CLAIM_MAX: Final = 64
+NOTICE_LEASE_S: Final = 60.0
+SEND_TIMEOUT_S: Final = 30.0
+FAN_OUT_JOBS: Final = 16
+NOTICE_CHUNK: Final = 4
+NOTICE_IN_FLIGHT_MAX: Final = 2 * NOTICE_CLAIM_MAX
+NOTICE_CLOCK_ANSWER_S: Final = 2.0  # a slower answer makes the store's clock too inexact
+FACTS_POLL_S: Final = 5.0
+# While at least RUSH_OPEN_REQUESTS requests are open, mails wait for up to RUSH_DELAY_S on one machine, and
+# each step of a job for up to RUSH_YIELD_MAX_S.
+RUSH_OPEN_REQUESTS: Final = 8
+RUSH_DELAY_S: Final = 30.0
+RUSH_YIELD_MAX_S: Final = 10.0
+NOTICE_RECENT_MAX: Final = 16_384  # about 2 KB each
+NOTICE_HINTS_MAX: Final = 40 * NOTICE_BATCH_MAX
+ATTEMPTS_KEPT_MAX: Final = 50
+BREAKER_FAILURES: Final = 5
+BREAKER_PAUSE_S: Final = 10.0
+BREAKER_PAUSE_MAX_S: Final = 3_600.0
+RELAY_PAUSE_MAX_S: Final = 60.0  # all mail waits for the relay, so it is tried more often
+THROTTLED_MAX_S: Final = 3_600.0
+ACTION_PAGE: Final = 500
+ACTION_IDS_MAX: Final = 1_000
+
+# -- outgoing requests ---------------------------------------------------------------------------
+NOWHERE: Final = ("nowhere",)  # as the allowed networks, it refuses even public addresses
+OUTBOUND_TIMEOUT_S: Final = 15.0
+OUTBOUND_CONNECT_S: Final = 5.0
+OUTBOUND_SILENCE_S: Final = 20.0  # of providers, wallets and sign-in, while connecting or responding
+OUTBOUND_HEAD_MAX_BYTES: Final = 32 * 1024
+
+# -- background jobs -----------------------------------------------------------------------------
+JOB_LEASE_S: Final = 20.0
+JOB_RENEW_S: Final = 5.0  # also how long a step goes on after somebody stopped the job
+JOB_KEPT_DAYS: Final = 30
+JOB_PREVIEW_DAYS: Final = 1
+JOB_PREVIEW_WAIT_S: Final = 2.0
+JOB_CHUNK: Final = 250
+JOB_REPORT_ROWS: Final = 1_000  # in one document
+FILE_KEPT_DAYS: Final = 1
+WORK_LEASE_S: Final = 30.0  # how long a process's claim on a due record lasts
+WORK_AT_ONCE: Final = 20
+RETRY_MIN_S: Final = 2.0
+RETRY_OUTAGE_MAX_S: Final = 20.0  # so that work resumes soon after an outage
+RETRY_MAX_S: Final = 300.0  # after other failures
+STALLED_AFTER_S: Final = 120  # then organizers see work that is overdue or failing
+
+# -- readers of facts ----------------------------------------------------------------------------
+READER_RETRY_MAX_S: Final = 30.0
+READER_PAGE_FACTS: Final = 200  # between two writes of the cursor
+REACTION_LAG_MAX_S: Final = 120  # then operators are alerted; a healthy cursor lags by up to a minute
+ORDER_ROWS_DELAY_S: Final = 2.0  # facts that arrive within this time share a transaction, unless a page waits
+ORDER_ROWS_PAGE: Final = 64  # registrations that are read, and perhaps decrypted, without a pause
+JOURNAL_PAGE_ROWS: Final = 500
+AUDIT_PROBLEMS_SHOWN: Final = 10  # of each kind
+
+# -- the log -------------------------------------------------------------------------------------
+RECORD_MAX_BYTES: Final = 96 * 1024
+COMMAND_TEXT_MAX_CHARS: Final = 500  # each id, hash and reference in a command; an event's texts have others
+INDEXED_MAX_BYTES: Final = 2_704  # PostgreSQL refuses rows with more in an index
+UNDECIDED_MAX: Final = 1_000_000  # commands that wait in one partition; further ones are refused
+UNDECIDED_SHARE_ONE_EVENT: Final = 0.5  # the share of that backlog that one event's new orders may fill
+UNDECIDED_SHARE_REGISTRATIONS: Final = 0.8  # new orders stop here, which leaves room for other commands
+APPEND_BATCH_MAX: Final = 2_000
+READ_BATCH_MAX: Final = 400
+READ_BATCH_MAX_BYTES: Final = 4 * 1024 * 1024
+READ_WAIT_S: Final = 1.0
+PARTITIONS_MAX: Final = 4_096
+
+# -- deciding ------------------------------------------------------------------------------------
+BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy
+NEWEST_RULES: Final = 15  # repeats decider.py, so that settings need not import the rules
+PROMOTIONS_PER_DECISION: Final = 64
+DRAWN_PER_DECISION: Final = 256
+ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more
+FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + DRAWN_PER_DECISION  # more than any other command has
+SKIPPED_SHOWN: Final = 16
+STAMP_AHEAD_MS: Final = 5_000
+CLOCK_MAX_MS: Final = 32_503_680_000_000  # the year 3000, so that later deadlines are still valid dates
+TIME_BACK_MIN_MS: Final = 10_000
+EVENTS_CACHED: Final = 1_000
+LARGE_EVENT_TICKETS: Final = 2_000  # a partition's new owner loads such an event in the background
+LARGE_EVENTS_PRELOADED: Final = 20  # per partition
+DUE_PER_TICK: Final = 500
+TICK_INTERVAL_S: Final = 0.5
+RELAY_PAGE: Final = 1_000
+RELAY_BUFFER_MAX: Final = 10_000
+FEED_QUEUE_MAX_BATCHES: Final = 256
+BACKOFF_MIN_S: Final = 0.05
+BACKOFF_MAX_S: Final = 2.0
+BACKOFF_OWNED_S: Final = 0.4
+STANDSTILL_S: Final = 30.0  # longer than `KEEP_GRANT_S`, so that another process could try
+KEEP_GRANT_S: Final = 25.0  # longer than a failover of the ledger: Patroni takes 20 s to miss a node
+DRAIN_MAX_S: Final = 30.0
+
+# -- encryption keys -----------------------------------------------------------------------------
+KEY_BLOCK: Final = 10_000
+KEYS_RESERVED_LOW: Final = 20_000
+REFUSED_KEYS_DAYS: Final = 30
+
+# -- restores and the replica --------------------------------------------------------------------
+RESTORE_SKIPPED_SEATS_MIN: Final = 10_000
+RESTORE_SKIPPED_SEATS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
+RESTORE_SKIPPED_SEATS_MAX: Final = 900_000_000  # forms and wallets take nine digits
+RESTORE_SKIPPED_KEYS: Final = 2**30  # at least
+RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replaying a log depends on both
+RESTORE_HOLDER_FLOOR_MAX: Final = 900_000_000  # wallets take nine digits
+REPLICA_SYNC_S: Final = 1.0
+REPLICA_LEDGER_SYNC_S: Final = 10.0
+REPLICA_EXPIRY_S: Final = 12 * 3_600.0
+REPLICA_REQUEST_S: Final = 120.0
+REPLICA_UPLOAD_S: Final = 1_800
+REPLICA_COMPACTION_S: Final = 30.0  # the precision of a restore to an earlier time
+REPLICA_SNAPSHOT_S: Final = 86_400.0
+REPLICA_FIRST_TRIAL_S: Final = 600.0
+REPLICA_TRIAL_S: Final = 86_400.0  # a trial restore downloads every file
+REPLICA_TRIAL_RETRY_S: Final = 3_600.0
+REPLICA_RETENTION_S: Final = 7 * 86_400.0
+REPLICA_RETENTION_MAX_S: Final = 28 * 86_400.0
+
+# -- problems, metrics and traces ----------------------------------------------------------------
+START_FREE_BYTES: Final = 1024 * 1024  # the free space that the server needs to start
+DISK_FREE_LOW_BYTES: Final = 2**30
+BACKUP_OLD_S: Final = 2 * 86_400.0
+WAL_ARCHIVE_BEHIND_S: Final = 300.0
+WAL_DROP_REPORTED_S: Final = 300.0  # long enough for an alert, even if a new backup follows at once
+DISK_REPORT_TTL_S: Final = 300
+STANDBY_LAG_MAX_BYTES: Final = 64 * 2**20  # each switch of WAL segments skips up to 16 MiB
+CERTIFICATE_MARGIN_S: Final = 21 * 86_400.0
+PROBE_TIMEOUT_S: Final = 5.0
+REPLICA_BEHIND_S: Final = 60.0
+PROBLEM_CHECK_INTERVAL_S: Final = 30.0
+CHECKOUT_OVERDUE_MS: Final = 10_000
+MAIL_OVERDUE_MS: Final = 30 * 60_000
+ALERT_INTERVAL_S: Final = 30.0
+ALERT_ROUNDS: Final = 5  # a problem begins or ends after so many rounds in a row
+CLOCK_CHECK_S: Final = 5.0
+CLOCK_RETRY_S: Final = 60.0
+CLOCK_JUMP_REPORTED_S: Final = 3_600.0
+LAG_POLL_S: Final = 1.0
+HOT_EVENTS_MAX: Final = 1_000
+HOT_EVENTS_SHOWN: Final = 20
+SPANS_QUEUE_MAX: Final = 20_000
+SPANS_EXPORT_MAX: Final = 512
+MONITORED_ITEMS_MAX: Final = 500  # failed refunds and refused webhooks that are read, each
+PROVIDER_FAILING_AFTER: Final = 3  # failed requests in a row
+PROVIDER_FAILING_S: Final = 120.0  # how long a provider counts as failing after the last failure
+
+# -- predicting an on-sale -----------------------------------------------------------------------
+PLAN_PEOPLE_MAX: Final = 10_000_000
+PLAN_EVENTS_MAX: Final = 10_000
+PLAN_CORES_MAX: Final = 10_000
+PLAN_COUNT_MAX: Final = 1_000  # questions, and seats of an order
+PLAN_DURATION_MAX_S: Final = 86_400
+PLAN_SLOW_S: Final = 300  # the longest acceptable wait, up to ticket and mail
+PLAN_PATIENCE_S: Final = 900  # a buyer who waits longer counts as served too late
+PLAN_PEOPLE_DEFAULT: Final = 10_000
+
+# -- the cluster ---------------------------------------------------------------------------------
+SETTINGS_HISTORY_MAX: Final = 100
 EARLY_FAILOVER_NODES: Final = 3  # with more, one follower would not cut the old primary off
 EARLY_FAILOVER_SILENCE_S: Final = 2.0
 EARLY_FAILOVER_SILENCE_MIN_S: Final = 1.5  # Patroni needs a second to publish a planned restart
 EARLY_FAILOVER_SILENCE_MAX_S: Final = 15.0
 EARLY_FAILOVER_COOLDOWN_S: Final = 600.0
 EARLY_FAILOVER_SUSPENDED_MAX_S: Final = 1_800.0  # until it is reported as a problem
-PLANNED_STOP_ANNOUNCEMENT_S: Final = 1.0  # how long a stopping primary waits for etcd
-WATCHER_HEARTBEAT_S: Final = 0.25
 WATCHER_READ_INTERVAL_S: Final = 1.0
-WATCHER_POLL_S: Final = 0.1
-FENCE_POLL_S: Final = 0.1
 FENCE_WAIT_S: Final = 8.0  # a refused candidate can prolong an outage by this time
 FENCE_HOOK_TIMEOUT_S: Final = 15
 FENCE_CHECK_INTERVAL_S: Final = 5.0

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from typing import Final
 
 from msgspec import UNSET
 
@@ -55,6 +56,8 @@ from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import exclusive_slot_keys, pool_capacities
 from veltrix.domain.waitlist import PoolDemand, WaitlistQueue
+
+_POOL_NEEDS_CACHED: Final = 1_000
 
 
 @dataclass(slots=True)
@@ -219,7 +222,7 @@ class EventState:
         """
         need = self._needs.get(kinds)
         if need is None:
-            if len(self._needs) >= limits.POOL_NEEDS_CACHED:
+            if len(self._needs) >= _POOL_NEEDS_CACHED:
                 self._needs.clear()
             need = self._needs[kinds] = need_of(self.event.spec, kinds)
         return need
@@ -228,7 +231,7 @@ class EventState:
         """Return whether these ticket types can be ordered together at any time. The result is cached."""
         offered = self._always_offered.get(categories)
         if offered is None:
-            if len(self._always_offered) >= limits.POOL_NEEDS_CACHED:
+            if len(self._always_offered) >= _POOL_NEEDS_CACHED:
                 self._always_offered.clear()
             spec = self.event.spec
             offered = 1 <= len(categories) <= spec.seats_per_registration and all(

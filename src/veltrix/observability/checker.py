@@ -29,6 +29,12 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("checker")
 
+_CHECK_INTERVAL_S: Final = 5.0
+CHECK_SAMPLE: Final = 500
+CHECK_EVENTS: Final = 10
+CHECK_SEATS_PER_S: Final = 4_000  # so that large events cost no more than small ones
+CHECK_NOTICES: Final = 20
+
 RESOURCE: Final = "checker"
 _LOGGED_MAX: Final = 1_000
 
@@ -108,7 +114,7 @@ class Checker:
     clock: Clock
     metrics: CheckMetrics
     partitions: int
-    interval_s: float = limits.CHECK_INTERVAL_S
+    interval_s: float = _CHECK_INTERVAL_S
     _last_checked_event: str = ""
     """The last event id checked in rotation; empty to start from the beginning."""
     _paused_until_s: float = 0.0
@@ -150,7 +156,7 @@ class Checker:
         """Check the partitions that have changed or have unplanned facts, and one other in rotation."""
         recent_events: set[str] = set()
         unplanned = self._unplanned
-        limit = max(1, limits.CHECK_NOTICES // self.partitions)
+        limit = max(1, CHECK_NOTICES // self.partitions)
         self._partition_in_turn = (self._partition_in_turn + 1) % self.partitions
         for head in await self.queries.heads():
             partition = head.partition
@@ -167,7 +173,7 @@ class Checker:
             recent_events.update(numbered.fact.event for numbered in facts)
             await self._check_notices([numbered for numbered in facts if numbered.seq <= planned])
         self.metrics.unplanned(dict(unplanned))
-        await self._check_balances(sorted(recent_events)[-limits.CHECK_EVENTS :])
+        await self._check_balances(sorted(recent_events)[-CHECK_EVENTS:])
 
     def _check_progress(self, head: PartitionHead) -> None:
         before = self._heads.get(head.partition)
@@ -176,10 +182,10 @@ class Checker:
             self._report("terms_grow", describe_regressions(before, head), partition=head.partition)
 
     async def _check_gaps(self, partition: int) -> None:
-        decisions = await self.samples.decisions(partition, limits.CHECK_SAMPLE)
+        decisions = await self.samples.decisions(partition, CHECK_SAMPLE)
         if decisions is not None:
             self._report("decisions_without_gap", describe_gaps("decisions", decisions), partition=partition)
-        facts = await self.samples.facts(partition, limits.CHECK_SAMPLE)
+        facts = await self.samples.facts(partition, CHECK_SAMPLE)
         if facts is not None:
             self._report("facts_without_gap", describe_gaps("facts", facts), partition=partition)
 
@@ -219,15 +225,15 @@ class Checker:
         if self.clock.monotonic_s() < self._paused_until_s:
             return
         seats_counted = 0
-        next_events = await self.samples.events(self._last_checked_event, limits.CHECK_EVENTS)
-        self._last_checked_event = next_events[-1] if len(next_events) == limits.CHECK_EVENTS else ""
+        next_events = await self.samples.events(self._last_checked_event, CHECK_EVENTS)
+        self._last_checked_event = next_events[-1] if len(next_events) == CHECK_EVENTS else ""
         for event in dict.fromkeys([*recent_events, *next_events]):
             balance = await self.samples.balance(event)
             if balance is not None:
                 seats_counted += sum(balance.seats.values())
                 self._report("pools_balance", describe_unbalanced_pools(balance), event=event)
                 self._report("pools_within_capacity", describe_overfull_pools(balance), event=event)
-        self._paused_until_s = self.clock.monotonic_s() + seats_counted / limits.CHECK_SEATS_PER_S
+        self._paused_until_s = self.clock.monotonic_s() + seats_counted / CHECK_SEATS_PER_S
 
     def _report(self, invariant: str, violations: list[str], **location: str | int) -> None:
         """Count a check, and log each violation once."""

@@ -16,8 +16,9 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.observability.masking import mask_text
+
+DIAGNOSES_SHOWN: Final = 20
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
@@ -97,7 +98,7 @@ def collect_diagnoses(
             )
     return [
         Diagnosis(diagnosis.check, mask_text(diagnosis.problem), diagnosis.remedy)
-        for diagnosis in diagnoses[: limits.DIAGNOSES_SHOWN]
+        for diagnosis in diagnoses[:DIAGNOSES_SHOWN]
     ]
 
 

@@ -7,8 +7,9 @@ accurate to the sampling interval. This also works while commands cannot be read
 from __future__ import annotations
 
 from collections import deque
+from typing import Final
 
-from veltrix.domain import limits
+LAG_MARKS_MAX: Final = 1_024
 
 
 class Lag:
@@ -31,7 +32,7 @@ class Lag:
             self._end_offset = end_offset
         while samples and samples[0][0] <= next_offset:
             samples.popleft()
-        if len(samples) > limits.LAG_MARKS_MAX:  # after many minutes, every other sample is enough
+        if len(samples) > LAG_MARKS_MAX:  # after many minutes, every other sample is enough
             kept = [
                 sample for index, sample in enumerate(samples) if index % 2 == 0 or index == len(samples) - 1
             ]

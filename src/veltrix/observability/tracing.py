@@ -15,12 +15,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.ports.spans import Span, SpanKind, SpanSink
 from veltrix.ports.system import Clock, Entropy
 
 ENTROPY_BYTES: Final = 24
 SPAN_ENTROPY_BYTES: Final = 8
+_SPAN_LINKS_MAX: Final = 128
 
 _VERSION_00 = re.compile(r"([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?", re.ASCII)
 _SAMPLED: Final = 0x01
@@ -187,7 +187,7 @@ class Tracer:
                 epoch_ns + round(began_s * 1e9),
                 epoch_ns + round(ended_s * 1e9),
                 attributes,
-                tuple((link.trace_id, link.span_id) for link in links[: limits.SPAN_LINKS_MAX]),
+                tuple((link.trace_id, link.span_id) for link in links[:_SPAN_LINKS_MAX]),
                 failed,
             )
         )

@@ -30,6 +30,9 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter
 from veltrix.ports.queries import Queries
 
+_AUDIT_JOBS_DUE_MS: Final = 3_600_000  # a job that is due within this time counts as running
+_AUDIT_JOBS_MAX: Final = 10_000
+
 _SUMS: Final = "sums of "
 """Precedes a registration's id in the key of a state, apart from the converter's states."""
 _decode_sums = msgspec.msgpack.Decoder(dict[tuple[str, str, int, Pot], int]).decode
@@ -177,7 +180,7 @@ class JournalAudit:
         if not unbalanced_keys:
             return []
         # Money may be in transit while a job of its event is still scheduled.
-        jobs = await self.documents.due(JOB, now_ms + limits.AUDIT_JOBS_DUE_MS, limits.AUDIT_JOBS_MAX)
+        jobs = await self.documents.due(JOB, now_ms + _AUDIT_JOBS_DUE_MS, _AUDIT_JOBS_MAX)
         busy_events = {job.event for job in jobs}
         await derived.read(self.partitions, progress)
         return [

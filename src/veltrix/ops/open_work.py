@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from typing import Final
 
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.config import Config
-from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.payments.online.unresolved_refunds import unresolved_refunds
 from veltrix.features.payments.online.webhook_monitor import organizers_with_refused_webhooks
@@ -20,6 +20,8 @@ from veltrix.ops.stores import documents, links_signer
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
+
+_DOCTOR_ITEMS_SHOWN: Final = 5  # in one line
 
 
 async def examine_open_work(config: Config) -> list[CheckResult]:
@@ -82,5 +84,5 @@ def judge_webhooks(organizers: Sequence[str]) -> list[CheckResult]:
 
 
 def _format_names(names: Sequence[str]) -> str:
-    omitted = len(names) - limits.DOCTOR_ITEMS_SHOWN
-    return ", ".join(names[: limits.DOCTOR_ITEMS_SHOWN]) + (f", and {omitted} more" if omitted > 0 else "")
+    omitted = len(names) - _DOCTOR_ITEMS_SHOWN
+    return ", ".join(names[:_DOCTOR_ITEMS_SHOWN]) + (f", and {omitted} more" if omitted > 0 else "")

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, VatHistory
@@ -23,6 +24,8 @@ from veltrix.ports.ledger import Changes, Ledger, PartitionHead
 from veltrix.ports.log import Log, LogIdentity
 from veltrix.services.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.services.processing.loading import load_state
+
+_REPLAY_DIFFERENCES_MAX: Final = 10  # after so many others, a replay no longer looks for lost VAT histories
 
 ReadFacts = Callable[[int, int, int], Awaitable[list[NumberedFact]]]
 """Reads facts like `Ledger.facts`."""
@@ -65,7 +68,7 @@ class VatLosses:
             for decision in changes.decisions
             if decision.event in self.events or decision.event in new
         ]
-        if not commands or len(self._unexplained) >= limits.REPLAY_DIFFERENCES_MAX:
+        if not commands or len(self._unexplained) >= _REPLAY_DIFFERENCES_MAX:
             return None
         count = len(changes.facts)
         try:

@@ -65,7 +65,7 @@ async def test_last_metrics_are_kept_when_child_responds_late(monkeypatch: pytes
     process: Any = None
     child = Child("http-1", process, link, serving=True)
     await child.refresh_metrics()
-    monkeypatch.setattr(limits, "METRICS_WAIT_S", 0)
+    monkeypatch.setattr("veltrix.app.children.pool.METRICS_WAIT_S", 0)
     await child.refresh_metrics()
     assert child.values == values
     link.close()

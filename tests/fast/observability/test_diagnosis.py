@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from veltrix.domain import limits
 from veltrix.observability.diagnosis import (
+    DIAGNOSES_SHOWN,
     Diagnosis,
     by_partition,
     collect_diagnoses,
@@ -59,4 +59,4 @@ def test_every_failing_check_is_explained_once():
     assert not is_ready(checks)
     assert is_ready({"started": True, "reply_slot_held": False})
     many = [Diagnosis("x", str(number)) for number in range(1_000)]
-    assert len(collect_diagnoses({}, many)) == limits.DIAGNOSES_SHOWN
+    assert len(collect_diagnoses({}, many)) == DIAGNOSES_SHOWN

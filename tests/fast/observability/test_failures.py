@@ -42,6 +42,7 @@ from veltrix.app.problems.certificates import Expiry
 from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
+from veltrix.foundation.commands.append_health import APPENDS_FAIL_S
 from veltrix.foundation.jobs.stalls import Stall, WorkKind
 from veltrix.observability import catalogue
 from veltrix.observability.diagnosis import Diagnosis
@@ -314,7 +315,7 @@ async def get_readyz(failure: Failure) -> tuple[int, dict[str, Any]]:
         clock = ManualClock()
         gateway.append_health.clock = clock
         gateway.append_health.record_check(problem)
-        clock.ms += round(limits.APPENDS_FAIL_S * 1000)
+        clock.ms += round(APPENDS_FAIL_S * 1000)
         if failure.no_keys:
             platform.service.foundation.submitter.reserve._keys.clear()
         if failure.stuck:

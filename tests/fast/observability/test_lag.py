@@ -6,8 +6,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.domain import limits
-from veltrix.observability.lag import Lag
+from veltrix.observability.lag import LAG_MARKS_MAX, Lag
 
 
 def test_lag_is_zero_when_all_commands_are_decided():
@@ -50,6 +49,6 @@ def test_lag_counts_from_the_first_sample_that_saw_the_command(steps):
 
 def test_long_stall_keeps_memory_bounded_and_lag_exact():
     lag = Lag()
-    for now in range(3 * limits.LAG_MARKS_MAX):
+    for now in range(3 * LAG_MARKS_MAX):
         assert lag.add_sample(now_s=float(now), next_offset=0, end_offset=now + 1) == now
-    assert len(lag._samples) <= limits.LAG_MARKS_MAX + 1
+    assert len(lag._samples) <= LAG_MARKS_MAX + 1

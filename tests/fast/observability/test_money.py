@@ -30,6 +30,7 @@ from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
+from veltrix.features.payments.online.webhook_monitor import WEBHOOK_REFUSAL_PERIOD_MS
 from veltrix.foundation.jobs.runner import JobKind, NoProgress
 from veltrix.foundation.web.problems import Problem
 from veltrix.observability import catalogue
@@ -184,7 +185,7 @@ async def test_refused_webhooks_are_counted_and_logged_once():
         assert await shop.metric_value("provider_webhooks_total", outcome="refused") == 3
         assert "webhooks of a payment provider were refused" in (await shop.top_problems())[0]
         assert list(await shop.doctor_problems()) == ["refused webhooks of acme"]
-        shop.advance_clock(2 * limits.WEBHOOK_REFUSAL_PERIOD_MS // 1000)
+        shop.advance_clock(2 * WEBHOOK_REFUSAL_PERIOD_MS // 1000)
         assert await shop.metric_value("provider_webhooks_refused_organizers") == 0
 
 

@@ -24,7 +24,7 @@ SUITES = ("fast", "system")
 
 # A file or function that is longer than the rules allow, and why that is right. Keys are paths below the
 # checkout, for a function with its name: "src/veltrix/cli/app.py:run". An entry that is not needed fails.
-LONG_FILES = {"src/veltrix/domain/limits.py": "a flat list of all limits, which belong in one place"}
+LONG_FILES: dict[str, str] = {}
 LONG_FUNCTIONS: dict[str, str] = {}
 # Files and folders where callables may be set after construction, and why. An entry that is not needed fails.
 LATE_BINDING = {

@@ -27,7 +27,7 @@ from veltrix.app.data_directory import signer_of
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Charge
-from veltrix.features.journal.balance import BalanceCheck
+from veltrix.features.journal.balance import JOURNAL_UNCHECKED_MAX, BalanceCheck
 from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.observability.metrics import Metrics
@@ -62,7 +62,7 @@ def shown_balances(responses):
 async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, monkeypatch):
     """The background balance check and the audit also accept the journal. The audit detects a deleted row."""
     monkeypatch.setattr(limits, "READER_PAGE_FACTS", 5)  # so that past states are checked too
-    monkeypatch.setattr(limits, "JOURNAL_CHECKS_AT_ONCE", limits.JOURNAL_UNCHECKED_MAX)
+    monkeypatch.setattr("veltrix.features.journal.balance.JOURNAL_CHECKS_AT_ONCE", JOURNAL_UNCHECKED_MAX)
     config = config_of(tmp_path)
     data = tmp_path / "data"
     release.unpack_embedded(data)

@@ -28,7 +28,6 @@ from veltrix.services.registration.service import RegistrationService
 
 SETTLE_S = 61
 """Every sleeping worker wakes within this time."""
-_WINDOWS = ("RECENT_EVENTS", "COMPARED_EVENTS_MAX", "JOURNAL_PAGE_ROWS", "CHECK_SAMPLE", "CHECK_NOTICES")
 _WINDOW_SIZE = 16
 """Replaces the limits of reads that stop growing only beyond the length of the test's histories."""
 
@@ -58,9 +57,14 @@ def run_on_virtual_time(work: Coroutine) -> Any:
         patch.object(Database, "connect", partialmethod(connect_without_fsync, Database.connect)),
         patch("veltrix.app.notification.Processes", lambda _count: MemoryIsolation()),
         patch("veltrix.app.clocks._offset_s", lambda: 0.0),  # virtual time is no jump of the clock
-        patch.multiple(limits, **dict.fromkeys(_WINDOWS, _WINDOW_SIZE)),
-        patch.object(limits, "CHECK_EVENTS", 1),  # a short history would often leave a round incomplete
-        patch.object(limits, "GROUP_COMMIT_MAX", 1),  # a group would be charged to its first writer
+        patch.multiple(limits, RECENT_EVENTS=_WINDOW_SIZE, JOURNAL_PAGE_ROWS=_WINDOW_SIZE),
+        patch("veltrix.pages.console.event.comparable_events.COMPARED_EVENTS_MAX", _WINDOW_SIZE),
+        patch("veltrix.observability.checker.CHECK_SAMPLE", _WINDOW_SIZE),
+        patch("veltrix.observability.checker.CHECK_NOTICES", _WINDOW_SIZE),
+        # A short history would often leave a round incomplete.
+        patch("veltrix.observability.checker.CHECK_EVENTS", 1),
+        # A group would be charged to its first writer.
+        patch("veltrix.adapters.sqlite.tables.GROUP_COMMIT_MAX", 1),
         patch.object(decision_index, "INDEX_BATCH_SIZE", _WINDOW_SIZE),
         asyncio.Runner(loop_factory=_SingleThreadLoop) as runner,
     ):

@@ -27,6 +27,8 @@ from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.domain import limits
 from veltrix.formats.encoding.wire import decode_command
+from veltrix.foundation.jobs import due_times
+from veltrix.foundation.records.fact_reader import REACTION_CURSOR_S
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.ports.log import Appended, Record
 from veltrix.services.notification.config import NotificationConfig
@@ -39,7 +41,7 @@ START = datetime(2031, 3, 4, 10, tzinfo=UTC)
 PARTITIONS = 2
 BASE_URL = "http://house.example.org"
 """The URL looks public because Mollie sends webhooks only to public URLs. Nothing connects to it."""
-POLL_ROUND_S = 1.3 * limits.JOB_POLL_S
+POLL_ROUND_S = 1.3 * due_times.JOB_POLL_S
 """Every worker looks for due work within this time."""
 QUIET_S = limits.INVOICE_DEBOUNCE_S + 1
 """The longest intentional delay of background work, except for daily checks."""
@@ -157,7 +159,7 @@ class InProcessTransport:
 
     async def _let_workers_run(self) -> None:
         if self._fault is Fault.NO_FEED:  # until the polls of the ledger have revealed the facts
-            self.skip(timedelta(seconds=limits.REACTION_CURSOR_S))
+            self.skip(timedelta(seconds=REACTION_CURSOR_S))
         with suppress(TimeoutError):
             async with asyncio.timeout(POLL_ROUND_S):
                 await self._has_new_command.wait()

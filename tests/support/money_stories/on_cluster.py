@@ -27,6 +27,7 @@ from tests.support.money_stories.transport import Response
 from veltrix.app.engines import shared_signer
 from veltrix.config import load
 from veltrix.domain import limits
+from veltrix.foundation.jobs.due_times import WORK_SLEEP_MAX_S
 
 POLL_S = 0.1
 JOB_POLL_S = 0.02
@@ -37,7 +38,7 @@ Follow-up work is briefly only in a process's memory. If it is stored later than
 `has_new_activity` notices it.
 """
 BUSY_POLL_MAX_S = 1.0
-DEADLINE_S = limits.SERIES_RECHECK_MS / 1000 + 2 * limits.WORK_SLEEP_MAX_S
+DEADLINE_S = limits.SERIES_RECHECK_MS / 1000 + 2 * WORK_SLEEP_MAX_S
 """The longest recovery time, which a series needs if its process dies just before starting its first job."""
 RETRY_STATUSES = (202, 429, 503)
 SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT": "4 s"}

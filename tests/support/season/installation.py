@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from tests.support.storage import reloading_decider, serializing
-from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.formats.wallets.pass_content import WalletPassContent
 from veltrix.foundation.commands.settings import Settings
@@ -36,7 +35,7 @@ from veltrix.services.registration.service import RegistrationService
 SERVICES = ("registration", "processing", "notification")
 _NO_WORK_KINDS = ("stall-", "unresolved_refund", "task_review")
 """No worker looks for these records by their due time. Nor does any for a time before the season."""
-_WEEKLY_REFRESHES = dict.fromkeys(("PRELOAD_ALL_S", "MONITOR_INTERVAL_S", "NOTICE_GAUGE_S"), 7 * 86_400)
+_REFRESH_S = 7 * 86_400
 """Refreshing the pages' caches and the metrics after every skip would double a season's CPU time."""
 
 
@@ -93,7 +92,9 @@ class Installation(Cluster):
         super().__init__(SimulatedLoop(chance.stream("order")), chance)
         self.loop.environment += [
             lambda: patch.dict(_DECODERS, {b"text/html; charset=utf-8": len}),
-            lambda: patch.multiple(limits, **_WEEKLY_REFRESHES),
+            lambda: patch("veltrix.pages.site.event.preloading.PRELOAD_ALL_S", _REFRESH_S),
+            lambda: patch("veltrix.services.registration.work_monitor.MONITOR_INTERVAL_S", _REFRESH_S),
+            lambda: patch("veltrix.services.notification.metrics.NOTICE_GAUGE_S", _REFRESH_S),
             lambda: reloading_decider(seed),
         ]
         serializing(self.engines.ledger, self.defects)

@@ -40,6 +40,8 @@ from tests.support.tasks.organization import advance_to_task_review, tasks_of_ki
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay, RecordPayment
+from veltrix.features.invoices.vat_repair import VAT_REPAIR_SHOWN_MS
+from veltrix.features.organizers.code_repairs import CODE_REPAIR_SHOWN_MS
 from veltrix.foundation.jobs.runner import Job
 from veltrix.foundation.records.restores import Pause
 from veltrix.ports.documents import Document
@@ -172,14 +174,14 @@ async def repaired_codes(shop):
     batch = {"key": "members", "count": 5, "discount": {"percent": 20}}
     await store_inactive_codes(shop.platform, await shop.platform.open_event(), code_batches=[batch])
     yield
-    wall_clock.advance(limits.CODE_REPAIR_SHOWN_MS)
+    wall_clock.advance(CODE_REPAIR_SHOWN_MS)
 
 
 async def repaired_vat(shop):
     await lost_vat.damaged_event(shop.platform)
     await lost_vat.update(shop.platform)
     yield
-    await shop.skip_days(limits.VAT_REPAIR_SHOWN_MS / limits.DAY_MS)
+    await shop.skip_days(VAT_REPAIR_SHOWN_MS / limits.DAY_MS)
 
 
 async def lost_addresses(shop):

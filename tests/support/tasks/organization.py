@@ -16,7 +16,7 @@ import msgspec
 from tests.support.console.browsing import signed_in
 from tests.support.payments.restores import restorable_shop
 from veltrix.adapters.memory import MemoryReplies
-from veltrix.domain import limits
+from veltrix.features.tasks.notifier import TASK_POLL_S
 from veltrix.formats.encoding.change_webhooks import RecordChange
 from veltrix.formats.encoding.encryption import decrypt_secret
 from veltrix.ports.members import Role
@@ -30,7 +30,7 @@ async def advance_to_task_review(minutes: float = 6) -> None:
     The default exceeds the five minutes that must pass between two notifications.
     """
     asyncio.get_running_loop().now_s += minutes * 60
-    await asyncio.sleep(limits.TASK_POLL_S + 3)  # with some seconds for the check to finish
+    await asyncio.sleep(TASK_POLL_S + 3)  # with some seconds for the check to finish
 
 
 async def _queued_actions(shop):

@@ -53,7 +53,6 @@ SHORT_LIMITS = {
     "PROBLEM_CHECK_INTERVAL_S": 0.2,
     "ALERT_INTERVAL_S": 0.2,
     "ALERT_ROUNDS": 2,
-    "DATABASE_SCAN_TIME_SHARE": 0.5,
     "BREAKER_PAUSE_S": 0.2,
     "BREAKER_FAILURES": 1,
     "CHECKOUT_OVERDUE_MS": 0,
@@ -126,6 +125,7 @@ async def machine(tmp_path, monkeypatch, cause):
     """Run `veltrix serve` in this process, so that its intervals can be short."""
     for name, value in SHORT_LIMITS.items():
         monkeypatch.setattr(limits, name, value)
+    monkeypatch.setattr("veltrix.app.problems.storage.DATABASE_SCAN_TIME_SHARE", 0.5)
     chat = Chat()
     with closing(FaultyStripe(prompt=True)) as stripe:  # it sends its webhooks without delay
         async with (

@@ -22,7 +22,6 @@ from tests.support.programs import program
 from tests.support.serving import served_app
 from veltrix.app.problems import host_disks
 from veltrix.config import load
-from veltrix.domain import limits
 from veltrix.lab.cluster.postgres import start_command
 from veltrix.lab.cluster.tools import unprivileged_account
 from veltrix.ops.doctor import DoctorOptions, examine_all
@@ -43,7 +42,7 @@ async def cluster(tmp_path, kafka_broker, postgres_server, etcd_server):
 @pytest.fixture(autouse=True)
 def single_copies_are_checked(monkeypatch):
     """Lets a test run several servers of only one engine."""
-    monkeypatch.setattr(limits, "REDUNDANT_COPIES", 1)
+    monkeypatch.setattr("veltrix.app.problems.redundancy.REDUNDANT_COPIES", 1)
 
 
 async def wait_for(config, words):

@@ -16,9 +16,9 @@ import pytest
 
 from tests.support.cluster.running import open_event
 from tests.support.platform import new_idempotency_key
-from veltrix.domain import limits
 from veltrix.lab.browsers.pages import Result, read_page
 from veltrix.lab.cluster.local import LocalCluster
+from veltrix.pages.site.event.preloading import PRELOAD_PAUSE_S
 
 pytestmark = pytest.mark.slow
 
@@ -78,7 +78,7 @@ async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_to
             earlier_order_path = await wait_for_ticket_page(
                 client, await submit_order(client, other_event, f"before-{name}")
             )
-            await asyncio.sleep(5 * limits.PRELOAD_PAUSE_S)  # polling would itself fill the cache
+            await asyncio.sleep(5 * PRELOAD_PAUSE_S)  # polling would itself fill the cache
             start_outage(postgres)
             assert f"/e/acme/{name}" in (await client.get("/e/acme")).text
             waiting_path = await submit_order(client, event, name)

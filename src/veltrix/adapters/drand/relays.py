@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import msgspec
 
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     import ssl
 
     import httpx2
+
+_BEACON_RESPONSE_MAX_BYTES: Final = 4_096
 
 
 class _Round(msgspec.Struct):
@@ -95,7 +97,7 @@ class DrandRelays:
                     raise Unavailable(f"answered {response.status_code}")
                 async for chunk in response.aiter_raw():
                     body += chunk
-                    if len(body) > limits.BEACON_RESPONSE_MAX_BYTES:
+                    if len(body) > _BEACON_RESPONSE_MAX_BYTES:
                         raise Unavailable("sent too much")
             return msgspec.json.decode(body, type=_Round)
         except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError) as error:

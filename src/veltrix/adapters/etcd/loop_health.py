@@ -11,8 +11,14 @@ import asyncio
 import math
 import time
 from collections.abc import Callable
+from typing import Final
 
-from veltrix.domain import limits
+HEALTH_TICK_S: Final = 0.02
+_STALL_AVERAGE_S: Final = 1.2  # the time constant of the moving average
+_STALLED_SHARE_MAX: Final = 0.7  # a process that is stalled for more of the time is slow
+_HUNG_AFTER_S: Final = 2.5
+_SLOW_PROBATION_MIN_S: Final = 10.0
+_SLOW_PROBATION_MAX_S: Final = 600.0
 
 
 class LoopHealth:
@@ -28,7 +34,7 @@ class LoopHealth:
         self._last_cpu_s = 0.0
         self._stalled_share = 0.0
         self._slow_until_s = -math.inf
-        self._probation_s = limits.SLOW_PROBATION_MIN_S
+        self._probation_s = _SLOW_PROBATION_MIN_S
 
     def start(self) -> None:
         """Start the timer on the running event loop, unless the timer is running."""
@@ -45,8 +51,8 @@ class LoopHealth:
         now_s = self._wall_s()
         cpu_s = self._cpu_s()
         if self._last_tick_s is not None and (elapsed_s := now_s - self._last_tick_s) > 0:
-            unstalled_s = max(limits.HEALTH_TICK_S, cpu_s - self._last_cpu_s)
-            weight = 1 - math.exp(-elapsed_s / limits.STALL_AVERAGE_S)
+            unstalled_s = max(HEALTH_TICK_S, cpu_s - self._last_cpu_s)
+            weight = 1 - math.exp(-elapsed_s / _STALL_AVERAGE_S)
             self._stalled_share += weight * (max(0.0, 1 - unstalled_s / elapsed_s) - self._stalled_share)
         self._last_tick_s, self._last_cpu_s = now_s, cpu_s
 
@@ -57,16 +63,16 @@ class LoopHealth:
         looks healthy while it has no work, so the period doubles if the process soon stalls again.
         """
         now_s = self._wall_s()
-        is_hung = self._last_tick_s is not None and now_s - self._last_tick_s > limits.HUNG_AFTER_S
-        if is_hung or self._stalled_share > limits.STALLED_SHARE_MAX:
+        is_hung = self._last_tick_s is not None and now_s - self._last_tick_s > _HUNG_AFTER_S
+        if is_hung or self._stalled_share > _STALLED_SHARE_MAX:
             healthy_for_s = now_s - self._slow_until_s
             if healthy_for_s > self._probation_s:
-                self._probation_s = limits.SLOW_PROBATION_MIN_S
+                self._probation_s = _SLOW_PROBATION_MIN_S
             elif healthy_for_s > 0:
-                self._probation_s = min(2 * self._probation_s, limits.SLOW_PROBATION_MAX_S)
+                self._probation_s = min(2 * self._probation_s, _SLOW_PROBATION_MAX_S)
             self._slow_until_s = now_s + self._probation_s
         return now_s < self._slow_until_s
 
     def _keep_ticking(self) -> None:
         self.tick()
-        self._timer = asyncio.get_running_loop().call_later(limits.HEALTH_TICK_S, self._keep_ticking)
+        self._timer = asyncio.get_running_loop().call_later(HEALTH_TICK_S, self._keep_ticking)

@@ -28,7 +28,6 @@ from veltrix.adapters.etcd.key_cache import KeyCache
 from veltrix.adapters.etcd.loop_health import LoopHealth
 from veltrix.adapters.etcd.membership import Membership
 from veltrix.adapters.etcd.names import PARTITION_PREFIX, KeyNames
-from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import PortError, Unavailable
@@ -42,6 +41,8 @@ _RETRY_S: Final = 0.1
 _HAND_OVER_MAX_S: Final = 5.0
 """How long an owner may take to hand over a partition. After that it probably hangs, and loses the grant."""
 _JOIN_TIMEOUT_S: Final = 5.0
+_SLOW_NOTICE_S: Final = 1.0  # before a hand-over, so that the others can report that they are slow too
+_REJOIN_S: Final = 10.0  # after losing its lease, a process takes only partitions without an owner
 
 
 @dataclass(eq=False, slots=True)
@@ -197,7 +198,7 @@ class Reconciler:
         """Drop the keys of an expired lease, so that the next round marks all grants as lost."""
         with self.lock:
             self.lease = 0
-            self._rejoining_until_s = time.monotonic() + limits.REJOIN_S
+            self._rejoining_until_s = time.monotonic() + _REJOIN_S
             self.cache.lease_ended(lease)
             self.wake()
 
@@ -266,7 +267,7 @@ class Reconciler:
             other for other in self._other_members(f"{self._names.members}{self._group}/") if not other.slow
         ]
         if not (is_announced and healthy):
-            self._cede_at_s = now_s + limits.SLOW_NOTICE_S
+            self._cede_at_s = now_s + _SLOW_NOTICE_S
         if now_s < self._cede_at_s:
             return set()
         return {f"{PARTITION_PREFIX}{number}" for other in healthy for number in other.partitions}

@@ -20,10 +20,12 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from veltrix.adapters.isolation.child import EXIT_OUT_OF_MEMORY, EXIT_TOO_LARGE, USAGE_REPORT
-from veltrix.domain.limits import WARM_WORKER_CPU_S, WARM_WORKER_MAX_BYTES, WORKER_DISK_FREE_BYTES
 from veltrix.ports.isolation import Limit, Limits, Task, TaskFailed
 
 _ERROR_MAX_BYTES: Final = 2_000
+WARM_WORKER_MAX_BYTES: Final = 256 * 1024 * 1024
+_WORKER_DISK_FREE_BYTES: Final = 32 * 1024 * 1024  # with less, workers keep their files in memory
+WARM_WORKER_CPU_S: Final = 20
 _IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - only `tempfile` creates files there
 _LIMIT_BY_EXIT_CODE: Final = {
     EXIT_OUT_OF_MEMORY: Limit.MEMORY,
@@ -130,7 +132,7 @@ def _temporary_directory() -> Path:
     """Return the usual directory, or one in memory while that is full or read-only."""
     with suppress(OSError):
         usual = Path(tempfile.gettempdir())
-        if os.access(usual, os.W_OK) and shutil.disk_usage(usual).free >= WORKER_DISK_FREE_BYTES:
+        if os.access(usual, os.W_OK) and shutil.disk_usage(usual).free >= _WORKER_DISK_FREE_BYTES:
             return usual
     return _IN_MEMORY if os.access(_IN_MEMORY, os.W_OK) else Path(tempfile.gettempdir())
 

@@ -13,7 +13,7 @@ import ssl
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 import aiohappyeyeballs
@@ -27,6 +27,10 @@ from veltrix.domain import limits
 from veltrix.ports.tls_errors import ca_remedy
 
 __all__ = ["ClientResponse", "HttpClient", "NoResponse", "NotSent"]
+
+OUTBOUND_CONNECTIONS_PER_HOST: Final = 128
+_OUTBOUND_CONNECTION_IDLE_S: Final = 4.0
+"""Many servers close after 5 s; a request sent then may or may not have arrived."""
 
 
 class NotSent(Exception):
@@ -112,7 +116,7 @@ class HttpClient:
         """Wait for one of the host's connection slots, first come first served."""
         slot = self._slots.get((host, port))
         if slot is None:
-            slot = self._slots[host, port] = asyncio.Semaphore(limits.OUTBOUND_CONNECTIONS_PER_HOST)
+            slot = self._slots[host, port] = asyncio.Semaphore(OUTBOUND_CONNECTIONS_PER_HOST)
         if not slot.locked():
             await slot.acquire()
             return slot
@@ -126,7 +130,7 @@ class HttpClient:
     def _take_from_pool(self, target: Target) -> HttpConnection | None:
         """Take the most recently used idle connection, if there is one."""
         idle = self._idle.get((target.secure, target.host, target.port))
-        idle_cutoff_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
+        idle_cutoff_s = asyncio.get_running_loop().time() - _OUTBOUND_CONNECTION_IDLE_S
         while idle:
             connection = idle.pop()
             if connection.reusable and connection.idle_since_s > idle_cutoff_s:
@@ -139,12 +143,12 @@ class HttpClient:
         connection.idle_since_s = loop.time()
         self._idle.setdefault((target.secure, target.host, target.port), []).append(connection)
         if self._sweep_timer is None:
-            self._sweep_timer = loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep)
+            self._sweep_timer = loop.call_later(_OUTBOUND_CONNECTION_IDLE_S, self._sweep)
 
     def _sweep(self) -> None:
         """Close connections that were idle too long, and schedule the next sweep if any are left."""
         loop = asyncio.get_running_loop()
-        idle_cutoff_s = loop.time() - limits.OUTBOUND_CONNECTION_IDLE_S
+        idle_cutoff_s = loop.time() - _OUTBOUND_CONNECTION_IDLE_S
         for key, idle in list(self._idle.items()):
             stale = [
                 connection
@@ -156,9 +160,7 @@ class HttpClient:
             idle[:] = [connection for connection in idle if connection not in stale]
             if not idle:
                 del self._idle[key]
-        self._sweep_timer = (
-            loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep) if self._idle else None
-        )
+        self._sweep_timer = loop.call_later(_OUTBOUND_CONNECTION_IDLE_S, self._sweep) if self._idle else None
 
     async def _open_connection(self, target: Target, deadline_s: float) -> HttpConnection:
         """Open a connection to an allowed address. Raises `NotSent`."""

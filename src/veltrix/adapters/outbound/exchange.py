@@ -10,6 +10,8 @@ import httptools
 
 from veltrix.domain import limits
 
+_WEBHOOK_EXCERPT_S: Final = 1.0
+
 _INFORMATIONAL: Final = range(100, 200)
 _SWITCHING_PROTOCOLS: Final = 101
 
@@ -119,7 +121,7 @@ class HttpConnection(asyncio.Protocol):
                 self._fail("no answer: its headers are too long")
         elif not (self._response.done() or self._awaits_excerpt or self._needs_body):
             self._awaits_excerpt = True  # the outcome is known, so wait only briefly for the body
-            self._timer = self._restart_timer(limits.WEBHOOK_EXCERPT_S)
+            self._timer = self._restart_timer(_WEBHOOK_EXCERPT_S)
         if self._read_timeout_s and not (self._response.done() or self._awaits_excerpt):
             self._timer = self._restart_timer(self._read_timeout_s)
 

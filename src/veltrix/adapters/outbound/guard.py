@@ -16,10 +16,11 @@ from typing import Any, Final
 import aiohappyeyeballs
 
 from veltrix.adapters.outbound.addresses import AddressPolicy
-from veltrix.domain import limits
 
 HAPPY_EYEBALLS_S: Final = 0.25
 """The delay before the next address is tried in parallel (RFC 8305)."""
+_OUTBOUND_LOOKUPS_MAX: Final = 8
+_OUTBOUND_NAMES_KEPT_S: Final = 10
 
 AddrInfo = tuple[Any, Any, int, str, tuple[Any, ...]]
 """A result of `socket.getaddrinfo`. `info[4][0]` is its IP address."""
@@ -62,12 +63,12 @@ class Guard:
 class HostResolver:
     """Resolves host names on its own threads, so that a slow name server does not block others.
 
-    Results are cached for `limits.OUTBOUND_NAMES_KEPT_S`, and simultaneous requests for a name share one
+    Results are cached for `_OUTBOUND_NAMES_KEPT_S`, and simultaneous requests for a name share one
     lookup. Tests pass `lookup` to replace the operating system's resolver.
     """
 
     def __init__(self, lookup: ResolveFunction | None = None) -> None:
-        self._threads = ThreadPoolExecutor(limits.OUTBOUND_LOOKUPS_MAX, "webhook-names")
+        self._threads = ThreadPoolExecutor(_OUTBOUND_LOOKUPS_MAX, "webhook-names")
         self._lookup = lookup or self._system_lookup
         self._cache: dict[tuple[str, int], tuple[float, asyncio.Task[list[AddrInfo]]]] = {}
 
@@ -80,7 +81,7 @@ class HostResolver:
             self._evict_expired(now_s)
             task = loop.create_task(self._resolve_uncached(host, port), name=f"webhook-name/{host}")
             task.add_done_callback(_retrieve_exception)
-            cached = self._cache[host, port] = (now_s + limits.OUTBOUND_NAMES_KEPT_S, task)
+            cached = self._cache[host, port] = (now_s + _OUTBOUND_NAMES_KEPT_S, task)
         try:
             return await asyncio.shield(cached[1])
         except (OSError, UnicodeError):

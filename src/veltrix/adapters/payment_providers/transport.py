@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from veltrix.adapters.outbound.client import HttpClient, NoResponse, NotSent
 from veltrix.adapters.outbound.route import DIRECT, Route
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
+
+_PROVIDER_RESPONSE_MAX_BYTES: Final = 16 * 1024**2
 
 
 class Transport:
@@ -16,7 +20,7 @@ class Transport:
             route,
             timeout_s=limits.PROVIDER_TIMEOUT_S,
             read_timeout_s=limits.OUTBOUND_SILENCE_S,
-            body_max_bytes=limits.PROVIDER_RESPONSE_MAX_BYTES,
+            body_max_bytes=_PROVIDER_RESPONSE_MAX_BYTES,
         )
 
     async def send(self, method: str, url: str, headers: dict[str, str], body: bytes) -> tuple[int, bytes]:

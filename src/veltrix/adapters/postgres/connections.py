@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import asyncpg
 
 from veltrix.adapters.postgres.settings import PostgresSettings
-from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.tls_errors import ca_remedy
 
@@ -27,6 +26,8 @@ if TYPE_CHECKING:
     Connection = asyncpg.Connection[asyncpg.Record]
 else:
     Connection = asyncpg.Connection
+
+_POSTGRES_PLANS_KEPT_S: Final = 10.0  # a connection discards its plans at most this often
 
 Address = tuple[str, int]
 TIMEOUT_MESSAGE: Final = "did not answer in time"
@@ -123,7 +124,7 @@ class Link:
 
     async def discard_plans(self) -> None:
         """Have all queries planned again, unless that was done recently: planning adds to an overload."""
-        if self.since_discard is None or self.since_discard.seconds() >= limits.POSTGRES_PLANS_KEPT_S:
+        if self.since_discard is None or self.since_discard.seconds() >= _POSTGRES_PLANS_KEPT_S:
             self.since_discard = Stopwatch()
             await self.connection.execute("DISCARD PLANS")
 

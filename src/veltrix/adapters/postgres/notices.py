@@ -38,6 +38,8 @@ from veltrix.ports.notification.notices import (
 )
 
 _JOB_PARAMETERS: Final = 8  # the columns of `_job_row`
+NOTICE_LISTING_ENTRIES_MAX: Final = 2_000  # a list of lanes that took more index entries to read is reused
+NOTICE_LISTING_REUSE_MS: Final = 500
 
 
 def _function_call_sql(function: str, parameters: int) -> str:
@@ -135,8 +137,8 @@ class PostgresNotices(PostgresDeliveries):
             _DUE_LANES, (now_ms, *details, *columns(holds, count=2), allowed.default.hold)
         )
         self._lanes = {lane.name: lane for lane in (Lane(*row[1:]) for row in rows)}
-        was_slow = rows and rows[0]["entries"] > limits.NOTICE_LISTING_ENTRIES_MAX
-        self._reuse_ms = range(now_ms, now_ms + limits.NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
+        was_slow = rows and rows[0]["entries"] > NOTICE_LISTING_ENTRIES_MAX
+        self._reuse_ms = range(now_ms, now_ms + NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
         return await self._claim(now_ms, limit, lease_ms, allowed)
 
     async def _claim(

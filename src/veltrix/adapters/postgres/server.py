@@ -32,10 +32,12 @@ from veltrix.adapters.postgres.errors import is_connection_lost, port_error
 from veltrix.adapters.postgres.meters import NullMeters, PostgresMeters
 from veltrix.adapters.postgres.primary_watch import watch_of
 from veltrix.adapters.postgres.settings import APPLICATION_NAME_MAX_CHARS, PostgresSettings
-from veltrix.domain import limits
 from veltrix.ports.client_statistics import PoolFigures
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.priority import is_background
+
+_POSTGRES_BACKGROUND_SHARE: Final = 0.25  # of a pool's connections; the others are kept for requests
+POSTGRES_ANSWER_FRESH_S: Final = 1.0  # how long any successful call replaces a readiness probe
 
 T = TypeVar("T")
 Work = Callable[[Connection], Awaitable[T]]
@@ -63,7 +65,7 @@ class Postgres:
         self._meters = meters
         self._addresses = settings.addresses()
         self._slots = asyncio.Semaphore(settings.pool_max)
-        self._background_slots = asyncio.Semaphore(ceil(settings.pool_max * limits.POSTGRES_BACKGROUND_SHARE))
+        self._background_slots = asyncio.Semaphore(ceil(settings.pool_max * _POSTGRES_BACKGROUND_SHARE))
         self._idle: list[Link] = []
         self._links: list[Link] = []
         """All open connections of the pool. A `Link` wraps one connection."""
@@ -110,7 +112,7 @@ class Postgres:
 
     async def probe(self) -> None:
         """Like `check`, but without a query if another call has just succeeded."""
-        if not self._has_answered_within(limits.POSTGRES_ANSWER_FRESH_S):
+        if not self._has_answered_within(POSTGRES_ANSWER_FRESH_S):
             await self.check()
 
     def _has_answered_within(self, seconds: float) -> bool:

@@ -8,6 +8,7 @@ import ssl
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from functools import partial
+from typing import Final
 
 from veltrix.adapters.smtp.answers import TEMPORARY
 from veltrix.adapters.smtp.channel import SmtpChannel, fault_of
@@ -23,6 +24,8 @@ from veltrix.ports.notification.accounts import (
     MicrosoftApp,
 )
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
+
+_MAIL_ACCOUNTS_CONNECTED_MAX: Final = 32
 
 Connect = Callable[[str, int, bool], Awaitable[socket.socket]]
 """Connects to a host and port, if that is allowed for an encrypted (True) or plain connection."""
@@ -47,7 +50,7 @@ class AccountServers:
         if channel is None:
             channel = self._channels[account] = self._create_channel(account, limits.SEND_TIMEOUT_S)
         self._channels.move_to_end(account)
-        if len(self._channels) > limits.MAIL_ACCOUNTS_CONNECTED_MAX:
+        if len(self._channels) > _MAIL_ACCOUNTS_CONNECTED_MAX:
             await self._channels.popitem(last=False)[1].close()
         return await channel.send(mail)
 

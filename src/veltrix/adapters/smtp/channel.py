@@ -39,6 +39,7 @@ from veltrix.ports.notification.notices import EMAIL
 from veltrix.ports.tls_errors import ca_remedy
 
 _MAILS_PER_CONNECTION: Final = 500
+_MAIL_CONNECTION_IDLE_S: Final = 30.0
 _FORBIDDEN_IN_ADDRESS: Final = re.compile(r"[\x00-\x20\x7f<>]")
 _ALL_BYTES_EXCEPT_CR_LF: Final = bytes(set(range(256)) - {10, 13})
 _LOCAL_PART_MAX_BYTES: Final = 64  # RFC 5321, 4.5.3.1.1
@@ -231,10 +232,7 @@ class SmtpChannel:
         now_s = asyncio.get_running_loop().time()
         while self._idle:
             connection = self._idle.pop()
-            if (
-                connection.conversation.usable
-                and now_s - connection.idle_since_s < limits.MAIL_CONNECTION_IDLE_S
-            ):
+            if connection.conversation.usable and now_s - connection.idle_since_s < _MAIL_CONNECTION_IDLE_S:
                 return connection
             connection.conversation.send_and_close(b"QUIT\r\n")
         return None

@@ -27,6 +27,10 @@ from veltrix.ports.notification.accounts import (
     MailSecurity,
 )
 
+_IMAP_SESSION_MAX_BYTES: Final = 16 * 1024 * 1024
+_IMAP_MAILS_PER_SESSION: Final = 200
+IMAP_REPORTS_PER_SESSION: Final = 10
+
 _UID: Final = re.compile(rb"\bUID (\d+)", re.IGNORECASE)
 
 
@@ -35,7 +39,7 @@ class _Client(imaplib.IMAP4):
 
     def __init__(self, sock: socket.socket, host: str) -> None:
         self._connected_socket = sock
-        self._bytes_left = limits.IMAP_SESSION_MAX_BYTES
+        self._bytes_left = _IMAP_SESSION_MAX_BYTES
         super().__init__(host)
 
     def __exit__(self, *_: object) -> None:
@@ -149,11 +153,11 @@ def _read_page(client: _Client, after: InboxPosition) -> InboxPage:
     search_result = client.run_uid_command("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
     # The range `n:*` includes the last mail even if its UID is below n, so filter again.
     new_uids = sorted(uid for uid in map(int, search_result.split()) if uid > after.uid)
-    page_uids = new_uids[: limits.IMAP_MAILS_PER_SESSION]
+    page_uids = new_uids[:_IMAP_MAILS_PER_SESSION]
     headers = _fetch(client, page_uids, f"[HEADER.FIELDS ({' '.join(REPORT_HEADERS).upper()})]")
     report_uids = [uid for uid in page_uids if may_be_report(headers.get(uid, b""))]
-    if len(report_uids) > limits.IMAP_REPORTS_PER_SESSION:
-        page_uids = report_uids = report_uids[: limits.IMAP_REPORTS_PER_SESSION]
+    if len(report_uids) > IMAP_REPORTS_PER_SESSION:
+        page_uids = report_uids = report_uids[:IMAP_REPORTS_PER_SESSION]
     contents = _fetch(client, report_uids, f"[]<0.{limits.REPORT_MAX_BYTES}>")
     return InboxPage(
         list(contents.values()), after._replace(uid=max(page_uids, default=after.uid)), page_uids != new_uids

@@ -16,7 +16,6 @@ from typing import Any, Final, Literal
 from veltrix.adapters.sqlite.compression import decompress_json
 from veltrix.adapters.sqlite.faults import disk_fault, file_error
 from veltrix.adapters.sqlite.layout import Layout, compatibility_views, layout, upgrade_statements
-from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
 _log = logging.getLogger(__name__)
@@ -26,6 +25,7 @@ WAL_FILE_MAX_BYTES: Final = 64 * 1024 * 1024
 CACHE_KIB: Final = 8 * 1024
 """Size of a connection's page cache. A larger one is slower: when a batch splits an index page, which is
 nearly always, SQLite visits every cached page at COMMIT."""
+_DATABASE_FREE_BYTES: Final = 64 * 1024  # SQLite's shared memory has 32 KiB for each database
 
 OLDEST_SQLITE: Final = (3, 38)
 """The first version with the operator `->>`, which the ledger's statements use."""
@@ -112,7 +112,7 @@ class Database:
             _create_file(path)
         # A reader needs no room if another connection has already created the `-shm` file.
         if not (read_only and path.with_name(f"{path.name}-shm").exists()):
-            check_space(path.parent, limits.DATABASE_FREE_BYTES)
+            check_space(path.parent, _DATABASE_FREE_BYTES)
         connection = self.connect()
         try:
             self._prepare(connection)

@@ -19,9 +19,10 @@ from veltrix.adapters.sqlite.blocks import Blocks
 from veltrix.adapters.sqlite.decision_index import UnindexedDecisions
 from veltrix.adapters.sqlite.schema import BLOCK_SHIFT
 from veltrix.adapters.sqlite.snapshots import Snapshots
-from veltrix.domain import limits
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.errors import Unavailable
+
+LEDGER_KEYS_REMEMBERED: Final = 50_000_000  # six bytes each; further keys cause more lookups
 
 _COMMANDS: Final = "SELECT command FROM decisions_by_command WHERE block = ?"
 _HOLDERS: Final = "SELECT person FROM decisions_by_person WHERE block = ? AND holder = 1"
@@ -63,7 +64,7 @@ class KeyFilter:
         """Add a key, and return whether it may have been present already."""
         if key in self:
             return True
-        if self._free_capacity <= 0 and self._capacity < limits.LEDGER_KEYS_REMEMBERED:
+        if self._free_capacity <= 0 and self._capacity < LEDGER_KEYS_REMEMBERED:
             self._grow(3 * self._capacity)
         self._free_capacity -= 1
         key_hash = hash(key)
@@ -73,7 +74,7 @@ class KeyFilter:
 
     def _grow(self, extra_keys: int) -> None:
         """Add a segment with at least three words for every four keys, rounded up to a power of two."""
-        word_count = 1 << (min(extra_keys, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
+        word_count = 1 << (min(extra_keys, LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
         self._segments.append((array("I", bytes(4 * word_count)), word_count - 1))
         self._free_capacity = self._capacity = word_count * 4 // 3
 

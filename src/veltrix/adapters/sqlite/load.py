@@ -25,11 +25,12 @@ from veltrix.adapters.sqlite.schema import (
     event_of,
     registration_of,
 )
-from veltrix.domain import limits
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
 from veltrix.ports.ledger import ADDON_WAITING, LoadedState
+
+_LOAD_PAGE_ROWS: Final = 50  # registrations that are loaded in one step of the event loop
 
 # The next two queries search the index of decisions, which is written in blocks (see `decision_index.py`).
 # Their parameters are JSON arrays:
@@ -146,7 +147,7 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
     before_arrival = _MAX_ARRIVAL
     while uncounted and (
         page := connection.execute(
-            _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, limits.LOAD_PAGE_ROWS)
+            _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, _LOAD_PAGE_ROWS)
         ).fetchall()
     ):
         uncounted -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
@@ -165,9 +166,9 @@ async def _load_in_pages(
 
     `after` is the initial cursor, which must sort before every value of the query's first column.
     """
-    while page := connection.execute(query, (state.event.id, after, limits.LOAD_PAGE_ROWS)).fetchall():
+    while page := connection.execute(query, (state.event.id, after, _LOAD_PAGE_ROWS)).fetchall():
         add_page([registration_of(snapshot) for _, snapshot in page])
-        if len(page) < limits.LOAD_PAGE_ROWS:
+        if len(page) < _LOAD_PAGE_ROWS:
             return
         after = page[-1][0]
         await asyncio.sleep(0)

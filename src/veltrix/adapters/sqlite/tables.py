@@ -6,13 +6,14 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from veltrix.adapters.sqlite.database import Database, DatabaseKind
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.adapters.sqlite.writer import Statement, uninterrupted
-from veltrix.domain import limits
 from veltrix.ports.errors import Rejected
+
+GROUP_COMMIT_MAX: Final = 200  # statements in one transaction of SQLite, which run on the event loop
 
 T = TypeVar("T")
 Run = Callable[..., Awaitable[list[Any]]]
@@ -36,7 +37,7 @@ class TablesFile(FileStore):
 
         Statements that arrive during a commit share the next transaction, and so one fsync.
         """
-        if self._commit is None or self._commit.done() or len(self._group) >= limits.GROUP_COMMIT_MAX:
+        if self._commit is None or self._commit.done() or len(self._group) >= GROUP_COMMIT_MAX:
             self._group = []
             self._commit = asyncio.create_task(self._commit_group(self._group))
         position = len(self._group)

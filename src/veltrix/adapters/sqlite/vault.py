@@ -24,13 +24,13 @@ import msgspec
 from veltrix.adapters.sqlite.database import Database, DatabaseKind, query_file
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.adapters.sqlite.writer import bulk_inserts
-from veltrix.domain import limits
 from veltrix.domain.identifiers import KEY, is_id
 from veltrix.ports.errors import Unavailable
 
 KEY_BYTES: Final = 32
 _NUMBER_BITS: Final = 32
 _DESTROY_BATCH_SIZE: Final = 500
+WAL_TRUNCATE_RETRY_S: Final = 2.0
 
 KIND: Final = DatabaseKind(
     "vault", application_id=0x56_4C_54_04, version=1, schema="vault", secure_delete=True
@@ -118,7 +118,7 @@ class SqliteVault(FileStore):
 
     async def _truncate_later(self) -> None:
         while True:
-            await asyncio.sleep(limits.WAL_TRUNCATE_RETRY_S)
+            await asyncio.sleep(WAL_TRUNCATE_RETRY_S)
             if await self._truncate():
                 return
 

@@ -18,6 +18,9 @@ from veltrix.domain import limits
 from veltrix.observability.merged import Values
 from veltrix.ports.errors import Unavailable
 
+_PROCESS_STARTS_MAX: Final = 3  # failed starts of a child process before the platform gives up
+METRICS_WAIT_S: Final = 2.0  # for the values of other processes
+
 _decode_values: Final = msgspec.msgpack.Decoder(Values).decode
 
 
@@ -38,7 +41,7 @@ class Child:
         """Fetch the child's metrics into `values`, keeping the old ones on a timeout."""
         if self.serving:
             with suppress(TimeoutError, Unavailable):
-                async with asyncio.timeout(limits.METRICS_WAIT_S):
+                async with asyncio.timeout(METRICS_WAIT_S):
                     self.values = _decode_values(await self.link.request("values", None))
 
 
@@ -130,7 +133,7 @@ class ChildPool:
             self._kind.on_exit(child.address, "" if self._stopping.is_set() else f"exit code {code}")
             failures = 0 if child.serving else failures + 1
             # Give up only if no child of this pool has ever become ready.
-            if failures >= limits.PROCESS_STARTS_MAX and not self._ready.is_set():
+            if failures >= _PROCESS_STARTS_MAX and not self._ready.is_set():
                 return
             await asyncio.sleep(min(limits.BACKOFF_MAX_S, limits.BACKOFF_MIN_S * 2 ** min(failures, 16)))
 

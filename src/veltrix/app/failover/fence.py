@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import closing, suppress
+from typing import Final
 
 from veltrix.adapters.etcd.client import changed_at, created_at, put
 from veltrix.app.failover.decisions import is_early_election, is_leader_deposed
@@ -19,6 +20,8 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 
 _log = get_logger("failover")
+
+_FENCE_POLL_S: Final = 0.1
 
 
 class Fence:
@@ -58,7 +61,7 @@ class Fence:
                             return False
                         if await self._is_safe(state) and await self._record_permit(state):
                             return True
-                    await asyncio.sleep(limits.FENCE_POLL_S)
+                    await asyncio.sleep(_FENCE_POLL_S)
         _log.error("promotion_held_back")
         with suppress(PortError):
             await self._etcd.run(self._etcd.put_expiring, HELD_BACK, name.encode(), limits.FENCE_REPORT_TTL_S)

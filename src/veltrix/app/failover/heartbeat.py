@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from typing import Final
 
 from veltrix.app.failover.node import LocalNode
-from veltrix.domain import limits
 from veltrix.ports.errors import Rejected, Unavailable
+
+_WATCHER_HEARTBEAT_S: Final = 0.25
 
 
 class Heartbeat:
@@ -40,7 +42,7 @@ class Heartbeat:
                     await self._beat()
             except Rejected:  # such as "shutting down": the host lives, and its Patroni is in charge
                 self.timeline = 0
-            await asyncio.sleep(limits.WATCHER_HEARTBEAT_S)
+            await asyncio.sleep(_WATCHER_HEARTBEAT_S)
 
     async def _beat(self) -> None:
         primary = await self._node.servers.status(self._url)

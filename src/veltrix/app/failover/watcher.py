@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress
+from typing import Final
 
 from msgspec import json, structs
 
@@ -30,6 +31,8 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 
 _log = get_logger("failover")
+
+_WATCHER_POLL_S: Final = 0.1
 
 
 class Watcher:
@@ -68,7 +71,7 @@ class Watcher:
                     failures.record_success()
                 except PortError as error:
                     failures.record_failure(error)
-            await asyncio.sleep(limits.WATCHER_POLL_S)
+            await asyncio.sleep(_WATCHER_POLL_S)
 
     async def _act(self, state: ClusterState) -> None:
         self._log_readiness(state)

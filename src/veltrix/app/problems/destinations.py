@@ -8,7 +8,7 @@ from email.message import EmailMessage
 from email.policy import SMTP
 from email.utils import formatdate, make_msgid, parseaddr
 from functools import partial
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from veltrix.app.service_settings import route_of, smtp_of
 from veltrix.config import Config
@@ -19,6 +19,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.channel import Mail, SendOutcome
 from veltrix.ports.notification.settings import WebhookFormat
 from veltrix.services.notification.chat_messages import chat_body
+
+_ALERT_CHAT_MAX_CHARS: Final = 3_500  # ntfy turns more than 4 KiB into a file
 
 Send: TypeAlias = Callable[[str, str], Awaitable[None]]
 """Tries once to send a subject and a text. Raises `PortError`."""
@@ -41,7 +43,7 @@ async def send_heartbeat(config: Config) -> None:
 
 async def _send_to_chat(config: Config, url: Secret, _subject: str, text: str) -> None:
     site = config.http.url()
-    message = f"{text[: limits.ALERT_CHAT_MAX_CHARS]}\n\n{site}"
+    message = f"{text[:_ALERT_CHAT_MAX_CHARS]}\n\n{site}"
     await _request(config, "POST", url, *chat_body(WebhookFormat(config.alerts.chat_format), message, site))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from typing import Final
 
 from veltrix.app.problems.monitor import Checks
 from veltrix.app.service_settings import route_of
@@ -11,6 +12,8 @@ from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
+
+_PROBE_READ_BYTES: Final = 1_024
 
 
 def public_address_checks(config: Config) -> Checks:
@@ -40,7 +43,7 @@ async def probe_public_address(config: Config) -> str:
             asyncio.timeout(limits.OUTBOUND_TIMEOUT_S),
             client.stream("GET", f"{config.http.url()}/livez") as response,
         ):
-            if b'"status":"live"' in await anext(response.aiter_bytes(limits.PROBE_READ_BYTES), b""):
+            if b'"status":"live"' in await anext(response.aiter_bytes(_PROBE_READ_BYTES), b""):
                 return ""
             return f"something other than Veltrix answers, with status {response.status_code}"
     except (httpx2.HTTPError, TimeoutError) as error:

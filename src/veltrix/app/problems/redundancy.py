@@ -24,6 +24,8 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 from veltrix.ports.errors import PortError
 
+REDUNDANT_COPIES: Final = 3
+
 _REMEDY: Final = "stop no other host. Start what is missing, or replace its host if the disk is empty"
 
 
@@ -44,7 +46,7 @@ class RedundancyCheck:
             "PostgreSQL": min(len(postgres.hosts), len(postgres.vault_hosts)),
             "etcd": len(config.etcd.endpoints),
         }
-        self.unchecked = [name for name in copies if copies[name] < limits.REDUNDANT_COPIES]
+        self.unchecked = [name for name in copies if copies[name] < REDUNDANT_COPIES]
         engines = {
             "Kafka": self._kafka_faults,
             "PostgreSQL": self._postgres_faults,

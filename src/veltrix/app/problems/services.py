@@ -23,6 +23,8 @@ from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
 from veltrix.ports.system import Clock, Entropy
 
+_PROBLEM_PAYMENTS_READ: Final = 5  # the latest of each organizer
+
 _PAYMENT_KIND: Final = DOCUMENT_KINDS[WorkKind.PAYMENT]
 
 
@@ -146,6 +148,6 @@ class PaymentCheck:
         return any(
             payment.value.problem
             or (payment.value.stage is Stage.WAITING and payment.document.created_ms < overdue_before_ms)
-            for payment in await self._payments.page(organizer, limits.PROBLEM_PAYMENTS_READ)
+            for payment in await self._payments.page(organizer, _PROBLEM_PAYMENTS_READ)
             if payment.document.created_ms >= self._last_success_ms.get(organizer, 0)
         )

@@ -16,6 +16,9 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 from veltrix.ports.system import Clock
 
+DATABASE_SCAN_TIME_SHARE: Final = 0.001  # a search for damage that takes 1 s is repeated after 17 minutes
+_REPLICA_EMPTIED_S: Final = 3_600.0  # a deleted replica is reported for so long, although it is copied again
+
 LATEST_BACKUP: Final = "backed-up"
 """The file in the data directory that names the latest good backup. Its mtime is the backup's time."""
 FAILED_BACKUP: Final = "backup-failed"
@@ -46,7 +49,7 @@ class StorageChecks:
             finally:
                 took_s = self._clock.monotonic_s() - began_s
                 # Space the scans so that they take only a fixed share of the time.
-                self._next_scan_s = began_s + took_s / limits.DATABASE_SCAN_TIME_SHARE
+                self._next_scan_s = began_s + took_s / DATABASE_SCAN_TIME_SHARE
         for path in self._damaged:
             # The error's message has the form "problem; remedy".
             problem, _, remedy = str(corruption_error(path)).partition("; ")
@@ -78,7 +81,7 @@ class StorageChecks:
         now_ms = self._clock.now_ms()
         cause = status.error or "no error"
         remedy = "check the storage in replica.url, its credentials, and the network to it"
-        if now_ms - status.emptied_ms < limits.REPLICA_EMPTIED_S * 1000:
+        if now_ms - status.emptied_ms < _REPLICA_EMPTIED_S * 1000:
             problem = f"the replica was deleted: noticed at {_format_time(status.emptied_ms)}"
             remedy = "find out what deleted it. Veltrix uploads a new copy, but earlier times are lost"
         elif now_ms - status.synced_ms > limits.REPLICA_BEHIND_S * 1000:

@@ -13,8 +13,10 @@ from veltrix.adapters.sqlite.recovery.stamps import SIDE_DATABASES
 from veltrix.app.data_directory import DataDirectory
 from veltrix.config import Config
 from veltrix.config.replica import ReplicaDestination
-from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError
+
+_REPLICA_WAL_PAGES: Final = 4_000
+REPLICA_VAULT_WAL_PAGES: Final = 2  # after any change, because the WAL has copies of destroyed keys
 
 REPLICATED: Final = (VAULT, *SIDE_DATABASES, "ledger.db", LOG)
 """The replicated databases. The journal and the coordinator are rebuilt after a restore instead."""
@@ -23,10 +25,10 @@ REPLICATED: Final = (VAULT, *SIDE_DATABASES, "ledger.db", LOG)
 def replica_of(config: Config) -> Replica:
     storage = _storage(config.replica)
     directory = config.data.directory
-    files = {name: ReplicatedFile(directory / name, storage, limits.REPLICA_WAL_PAGES) for name in REPLICATED}
+    files = {name: ReplicatedFile(directory / name, storage, _REPLICA_WAL_PAGES) for name in REPLICATED}
     if config.vault_replica.url:
         storage = _storage(config.vault_replica)
-    files[VAULT] = ReplicatedFile(directory / VAULT, storage, limits.REPLICA_VAULT_WAL_PAGES)
+    files[VAULT] = ReplicatedFile(directory / VAULT, storage, REPLICA_VAULT_WAL_PAGES)
     return Replica(files, config.replica.retention_s)
 
 

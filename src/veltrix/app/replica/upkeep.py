@@ -10,16 +10,20 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from typing import Final
 
 from veltrix.adapters.sqlite.litestream.replica import Replica
 from veltrix.adapters.sqlite.litestream.replicator import Replicator
 from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.adapters.sqlite.recovery.stamps import Stamper
-from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 
 _log = get_logger("storage")
+
+STAMP_S: Final = 60.0  # after a crash, a database that lags by less may go unnoticed
+_REPLICA_STATUS_S: Final = 2.0
+_REPLICA_START_S: Final = 10.0  # a start waits no longer for the first full copy
 
 
 @asynccontextmanager
@@ -28,7 +32,7 @@ async def upkeep(directory: Path, replica: Replica | None) -> AsyncIterator[None
 
     If another server takes the replica over, the block is cancelled, and `Superseded` is raised.
     """
-    async with _replicating(directory, replica), _repeating(Stamper(directory).stamp_changes, limits.STAMP_S):
+    async with _replicating(directory, replica), _repeating(Stamper(directory).stamp_changes, STAMP_S):
         yield
 
 
@@ -50,11 +54,11 @@ async def _replicating(directory: Path, replica: Replica | None) -> AsyncIterato
         last_error = error
         replicator.status.save(directory)
 
-    async with _repeating(report, limits.REPLICA_STATUS_S):
+    async with _repeating(report, _REPLICA_STATUS_S):
         replicator.start()
         try:
             # Wait for the first replication attempt, so that the first report includes its result.
-            await asyncio.to_thread(replicator.first_round_done.wait, limits.REPLICA_START_S)
+            await asyncio.to_thread(replicator.first_round_done.wait, _REPLICA_START_S)
             with suppress(OSError):
                 report()
             yield

@@ -15,13 +15,13 @@ from functools import lru_cache
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
-from veltrix.domain import limits
 from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall
 
 _ROW_COST: Final = 4  # one row further away is as bad as two seats further to the side
 _SECTION_COST: Final = 200  # high, so that a party stays in the section of its anchor
 _LONE_SEAT_COST: Final = 12
 """The cost of each free seat that a run leaves without a free neighbour."""
+_ROW_SEARCHES_CACHED: Final = 16_384
 
 
 class _Run(NamedTuple):
@@ -221,7 +221,7 @@ class Occupancy:
         return None if best is None else _Run(best[1], best[2], size)
 
 
-@lru_cache(maxsize=limits.ROW_SEARCHES_CACHED)
+@lru_cache(maxsize=_ROW_SEARCHES_CACHED)
 def _cheapest_in_row(free: int, size: int, target: int) -> tuple[int, int] | None:
     """Return the cost and the first position of a row's cheapest run, or None if no run fits.
 

@@ -48,6 +48,8 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Entropy
 
+_DOOR_CONFLICTS_SHOWN: Final = 100
+
 DOOR_LINK_PREFIX: Final = "dlk_"
 DOOR_DEVICE_PREFIX: Final = "dev_"
 _SECRET_BYTES: Final = 24
@@ -251,7 +253,7 @@ class DoorAccess:
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event_id)
         for device in devices:
             await self._refresh_device_expiry(device)
-        conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event_id)
+        conflicts = await self.conflicts.page(organizer, _DOOR_CONFLICTS_SHOWN, event=event_id)
         device_names = {device.id: device.value.name for device in devices}
         attendee_names = await self._attendee_names({conflict.value.registration for conflict in conflicts})
         return DoorsOut(

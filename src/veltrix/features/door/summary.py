@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.accounts.account import DOOR_SOURCES
 from veltrix.domain.accounts.journal import CASH_SIGNS, Charge, Entry
 from veltrix.domain.events.event import Event
@@ -24,6 +24,9 @@ from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.journal import JournalRow, RowFilter
 from veltrix.ports.queries import Filter, Queries
+
+_DOOR_SALES_SHOWN: Final = 10
+_DOOR_RESERVATIONS_SHOWN: Final = 500
 
 _Movements = list[tuple[JournalRow, Entry]]
 
@@ -73,7 +76,7 @@ class DoorSummaryOperations:
         confirmed, due = frozenset({RegistrationStatus.CONFIRMED}), frozenset({PaymentState.DUE})
         row_filter = Filter(event.id, confirmed, payments=due, checked_in=False)
         # The cursor -1 starts at the first registration.
-        registrations = await self._queries.registrations(row_filter, -1, limits.DOOR_RESERVATIONS_SHOWN)
+        registrations = await self._queries.registrations(row_filter, -1, _DOOR_RESERVATIONS_SHOWN)
         parties = await self._tickets.tickets_of(registrations)
         return [ticket for party in parties for ticket in party if ticket.code]
 
@@ -105,4 +108,4 @@ def _last_sales(movements: _Movements) -> list[DoorReceipt]:
         sales.setdefault(journal_row.registration, receipt).amount_minor += (
             CASH_SIGNS[entry.kind] * entry.amount_minor
         )
-    return [sale for sale in reversed(sales.values()) if sale.amount_minor > 0][: limits.DOOR_SALES_SHOWN]
+    return [sale for sale in reversed(sales.values()) if sale.amount_minor > 0][:_DOOR_SALES_SHOWN]

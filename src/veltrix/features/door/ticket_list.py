@@ -53,6 +53,9 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
+_DOOR_CHANGES_KEPT: Final = 5_000
+_DOOR_TICKETS_KEPT: Final = 50_000
+
 _SYNCED_STATUSES: Final = frozenset(RegistrationStatus) - {RegistrationStatus.REFUSED}
 """Includes deleted registrations, because a device may still have their tickets."""
 # An event's cache is dropped after this time without a poll.
@@ -118,9 +121,7 @@ class DoorTicketCache(RecentFactsCache):
         self.last_erasure_seq = 0
         # By registration id: (fact sequence number, registration), and (registration version, tickets).
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
-        self._decrypted_tickets: LRUCache[str, tuple[int, list[DoorTicket]]] = LRUCache(
-            limits.DOOR_TICKETS_KEPT
-        )
+        self._decrypted_tickets: LRUCache[str, tuple[int, list[DoorTicket]]] = LRUCache(_DOOR_TICKETS_KEPT)
 
     def publish(self, numbered: NumberedFact) -> None:
         if numbered.seq <= self.last:
@@ -133,7 +134,7 @@ class DoorTicketCache(RecentFactsCache):
         elif registration is not None and registration.status in _SYNCED_STATUSES:
             self._changed[registration.id] = (numbered.seq, registration)
             self._changed.move_to_end(registration.id)
-            if len(self._changed) > limits.DOOR_CHANGES_KEPT:
+            if len(self._changed) > _DOOR_CHANGES_KEPT:
                 # Evict the oldest change. The cache now covers only the facts after that one.
                 _, (self.floor, _) = self._changed.popitem(last=False)
 

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+from typing import Final
 
 from msgspec import Struct
 
-from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.foundation.web.operations import EVENTS, Operation
 from veltrix.ports.access import Scope
 from veltrix.ports.beacon import Beacon
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.system import Clock
+
+_BEACON_STATUS_FRESH_S: Final = 30.0
 
 
 class BeaconStatus(Struct):
@@ -35,7 +37,7 @@ class BeaconOperations:
         "getBeaconStatus",
         "Check that a draw can reach the beacon",
         EVENTS,
-        f"Asks the relays for their latest round, at most every {limits.BEACON_STATUS_FRESH_S:.0f} seconds.",
+        f"Asks the relays for their latest round, at most every {_BEACON_STATUS_FRESH_S:.0f} seconds.",
         scope=Scope.READ,
         returns="The result of the check",
         problems=("unknown_event",),
@@ -50,5 +52,5 @@ class BeaconOperations:
                     self._is_reachable = True
                 except Unavailable:
                     self._is_reachable = False
-                self._fresh_until_s = self._clock.monotonic_s() + limits.BEACON_STATUS_FRESH_S
+                self._fresh_until_s = self._clock.monotonic_s() + _BEACON_STATUS_FRESH_S
         return BeaconStatus(self._is_reachable)

@@ -35,6 +35,9 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
+DRAW_LISTS_CACHED_BYTES: Final = 64 * 1024 * 1024  # 100,000 entries take 14 MB with their compressed copies
+_DRAW_LIST_SHARED_S: Final = 24 * 3600  # how long proxies and browsers may cache an entry list
+
 _FILE_HEADERS: Final = [(b"vary", b"Accept-Encoding"), (b"x-content-type-options", b"nosniff")]
 _RETRY_S: Final = 5
 # The number of entries to process before yielding to the event loop.
@@ -84,9 +87,7 @@ class DrawFileOperations:
         self._queries = queries
         self._clock = clock
         self._settings = settings
-        self._cached_files: LRUCache[str, SharedContent] = LRUCache(
-            limits.DRAW_LISTS_CACHED_BYTES, _cached_bytes
-        )
+        self._cached_files: LRUCache[str, SharedContent] = LRUCache(DRAW_LISTS_CACHED_BYTES, _cached_bytes)
         """The cached files by hash."""
         self._building: dict[str, asyncio.Task[SharedContent | None]] = {}
         self._build_lock = asyncio.Lock()
@@ -158,7 +159,7 @@ class DrawFileOperations:
         content = await self._content(file)
         if content is None:
             raise Problem("unavailable").retry_after(_RETRY_S)
-        return content.respond(request, b"public, max-age=%d, immutable" % limits.DRAW_LIST_SHARED_S)
+        return content.respond(request, b"public, max-age=%d, immutable" % _DRAW_LIST_SHARED_S)
 
     async def _public_view(self, request: HttpRequest) -> EventView:
         event_id = request.params["event"]
@@ -207,4 +208,4 @@ class DrawFileOperations:
 
 def _cached_bytes(content: SharedContent) -> int:
     """Estimate a file's size with its compressed copies. A file above the limit has the cache to itself."""
-    return min(2 * len(content.body) + 2_000, limits.DRAW_LISTS_CACHED_BYTES)
+    return min(2 * len(content.body) + 2_000, DRAW_LISTS_CACHED_BYTES)

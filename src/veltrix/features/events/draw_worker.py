@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import (
@@ -44,6 +45,11 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
+_DRAW_SCAN_S: Final = 600.0  # between scans of the ledger for pending draws, in case a fact was missed
+DRAW_POLL_S: Final = 10.0  # while a draw is pending, in case the clock jumps
+DRAW_CONTINUE_AFTER_MS: Final = 10_000  # then a revealed draw is resumed, as a restore may interrupt it
+DRAW_LOAD_CHECKS: Final = 60  # then a large draw closes although its partition has not announced it
+
 
 @dataclass(slots=True)
 class _PendingDraw:
@@ -63,7 +69,7 @@ def next_step_ms(event: Event) -> int:
     if draw is None:
         return event.spec.draw.closes_ms  # close the entry list
     if draw.revealed_ms is not None:
-        return draw.revealed_ms + limits.DRAW_CONTINUE_AFTER_MS  # continue allocating the tickets
+        return draw.revealed_ms + DRAW_CONTINUE_AFTER_MS  # continue allocating the tickets
     if draw.awaits_relay or draw.awaits_publication:
         # Choose the deciding round, or record its publication. Both are due right after the previous step.
         return draw.round_fixed_ms or draw.closed_ms
@@ -118,7 +124,7 @@ class DrawWorker:
                         await self._wakeup.wait()
 
     async def _scan(self) -> None:
-        self._next_scan_s = self._clock.monotonic_s() + limits.DRAW_SCAN_S
+        self._next_scan_s = self._clock.monotonic_s() + _DRAW_SCAN_S
         try:
             for event in await self._queries.pending_draws():
                 self._track(event)
@@ -140,7 +146,7 @@ class DrawWorker:
         """Start the steps that are due, and return the seconds until the next check."""
         now_ms = self._clock.now_ms()
         overdue_ms = 0
-        sleep_s = limits.DRAW_POLL_S if self._pending else limits.DRAW_SCAN_S
+        sleep_s = DRAW_POLL_S if self._pending else _DRAW_SCAN_S
         for event_id, pending in self._pending.items():
             if not pending.awaits_organizer:
                 overdue_ms = max(overdue_ms, now_ms - next_step_ms(pending.event))
@@ -195,7 +201,7 @@ class DrawWorker:
         """Wait until closing a large draw would not make its partition wait for the entries to load."""
         view = await self._queries.event(event.id)
         command = view and readiness_command_id(event, view.counters.listed_entries, self._clock.now_ms())
-        for _ in range(limits.DRAW_LOAD_CHECKS):
+        for _ in range(DRAW_LOAD_CHECKS):
             if not command or await self._queries.decision(command):
                 return
             await asyncio.sleep(limits.DRAW_RETRY_S)

@@ -7,6 +7,7 @@ from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import Final
 
 import msgspec
 from cachetools import LRUCache
@@ -24,6 +25,8 @@ from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+
+SPOTS_FRESH_S: Final = 1.0
 
 
 class SpotsOut(msgspec.Struct):
@@ -122,5 +125,5 @@ class SeatAvailability:
         async with entry.lock:
             if entry.snapshot is None or entry.snapshot.until_s <= now_s:
                 taken = frozenset(await self._queries.taken_seats(event.id))
-                entry.snapshot = _Snapshot(hall, taken, self._clock.monotonic_s() + limits.SPOTS_FRESH_S)
+                entry.snapshot = _Snapshot(hall, taken, self._clock.monotonic_s() + SPOTS_FRESH_S)
             return entry.snapshot

@@ -23,6 +23,8 @@ from veltrix.formats.formatting.email_addresses import same_email
 from veltrix.foundation.spreadsheets.csv_reader import read_delimited
 from veltrix.foundation.spreadsheets.file_overview import UnreadableFile
 
+_PASTED_HEADINGS_MAX: Final = 10  # lines that are tested for beginning a table
+
 # Maps Unicode variants of @, separators, spaces and line breaks to ASCII, and drops byte order marks.
 _TO_ASCII: Final = str.maketrans(
     "\uff20\uff0c\u3001\u060c\uff1b\u061b\u00a0\r\u2028\u2029", "@,,,;; \n\n\n", "\ufeff"
@@ -51,9 +53,7 @@ def read_people(text: str) -> Iterator[PastedPerson]:
         index for index, line in enumerate(lines) if "@" not in line and _MAY_BE_HEADINGS.search(line)
     )
     heading_indexes = [
-        index
-        for index in islice(candidates, limits.PASTED_HEADINGS_MAX)
-        if _is_heading(lines[index], matcher)
+        index for index in islice(candidates, _PASTED_HEADINGS_MAX) if _is_heading(lines[index], matcher)
     ]
     yield from _read_lines(lines[: heading_indexes[0]] if heading_indexes else lines)
     for start, end in pairwise([*heading_indexes, len(lines)]):

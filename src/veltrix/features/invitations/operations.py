@@ -32,6 +32,8 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.system import Clock
 
+_INVITATION_PREVIEW_ROWS: Final = 20  # invitees shown besides the doubtful ones
+
 _EXAMPLE: Final = {"addresses": "Ada Lovelace <ada@example.org>, grace@example.org", "companions": 1}
 _INVITE_PROBLEMS: Final = (
     "unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN, Refusal.WINDOW_OVER,
@@ -92,7 +94,7 @@ class InvitationOperations:
         recipients = await self._selector.select(key, cached_event, selection)
         return InvitationPreview(
             len(recipients.invitations),
-            recipients.doubtful + recipients.unambiguous[: limits.INVITATION_PREVIEW_ROWS],
+            recipients.doubtful + recipients.unambiguous[:_INVITATION_PREVIEW_ROWS],
             list(recipients.skipped.values()),
             await self._quota.remaining_today(cached_event.event.organizer),
         )

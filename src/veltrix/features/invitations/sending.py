@@ -13,7 +13,6 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.codes import locked_ticket_types
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Window
 from veltrix.domain.mail.announcements import changes_since
@@ -50,6 +49,7 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 
 _PAUSE_MS: Final = 1_000
+_INVITATIONS_PER_STEP: Final = 100
 _REFUSAL_BY_STATUS: Final = {
     EventStatus.CANCELLED: Refusal.EVENT_CANCELLED,
     EventStatus.ENDED: Refusal.EVENT_ENDED,
@@ -171,7 +171,7 @@ class InvitationSender:
         if len(batch) < len(sendable):
             progress.next_number = sendable[len(batch)].number
             return At(self._quota.next_day_ms())
-        reached_step_limit = len(due) == limits.INVITATIONS_PER_STEP
+        reached_step_limit = len(due) == _INVITATIONS_PER_STEP
         progress.next_number = due[-1].number + 1 if reached_step_limit else first_of_next_block(first)
         if progress.next_number > params.last:
             return Step.DONE
@@ -202,7 +202,7 @@ class InvitationSender:
                 is_notified = await self._is_notified(context, invitation)
                 if not is_notified and await self._answers.is_unanswered(context.event, invitation, uses):
                     due.append(invitation)
-            if len(due) == limits.INVITATIONS_PER_STEP:
+            if len(due) == _INVITATIONS_PER_STEP:
                 break
         return due
 

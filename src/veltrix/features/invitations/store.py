@@ -14,7 +14,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.foundation.records.store import Record, RecordStore
@@ -23,8 +22,9 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.paging import rows_of
 from veltrix.ports.system import Entropy
 
+_BLOCK_SIZE: Final = 250  # never changes: the number of an invitation names its stored block
+
 KIND: Final = "invitations"
-_BLOCK_SIZE: Final = limits.INVITATIONS_PER_BLOCK
 _BLOCKS_PER_READ: Final = 4  # a few milliseconds of work
 
 

@@ -56,6 +56,8 @@ _PER_MAIL_S: Final = 0.06
 Later estimates use the median of recent batches, which a pause of this process does not distort.
 """
 _TIMED_BATCHES: Final = 3
+INVOICES_MAILED_S: Final = 120.0  # how long a mail waits for invoice PDFs before it links to them instead
+_INVOICES_MAILED_KEPT: Final = 500  # PDFs cached for pending mails, about 50 KB each
 
 
 @dataclass(slots=True)
@@ -87,7 +89,7 @@ class InvoiceAttachments:
         self._brandings = brandings
         self._isolation = isolation
         self._waiting: OrderedDict[str, _RenderRequest] = OrderedDict()
-        self._rendered: LRUCache[str, list[Attachment]] = LRUCache(limits.INVOICES_MAILED_KEPT)
+        self._rendered: LRUCache[str, list[Attachment]] = LRUCache(_INVOICES_MAILED_KEPT)
         self._task: asyncio.Task[None] | None = None
         self._per_mail_s = deque([_PER_MAIL_S] * _TIMED_BATCHES, maxlen=_TIMED_BATCHES)
 
@@ -107,7 +109,7 @@ class InvoiceAttachments:
             return self._rendered.pop(notice)
         queue_positions = {mail_id: index for index, mail_id in enumerate(self._waiting)}
         wait_s = _STARTUP_S + queue_positions.get(notice, len(queue_positions)) * median(self._per_mail_s)
-        if wait_s > limits.INVOICES_MAILED_S:
+        if wait_s > INVOICES_MAILED_S:
             self._waiting.pop(notice, None)
             return _link_only_attachments(_RenderRequest(notice, event, registration, invoices, language))
         if notice not in self._waiting:

@@ -19,11 +19,12 @@ from typing import Any, BinaryIO, Final, NamedTuple
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.features.invoices.content import InvoiceBranding, Profile
 from veltrix.features.printing.typesetting import PDF_LIMITS, typst_compiler, without_emoji
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.isolation import Isolation, TaskFailed
+
+_PDF_IDLE_S: Final = 3_600.0  # the timeout for PDFs that are rendered at idle priority
 
 _MISSING_GLYPH_ERROR: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
 _UNICODE_ESCAPE: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
@@ -31,7 +32,7 @@ _ATTEMPTS_MAX: Final = 20
 """The number of attempts to render before all `_RARE_CHARACTERS` are replaced at once."""
 _RARE_CHARACTERS: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
 """Characters that Typst's fonts may lack: all but European letters, punctuation and currency signs."""
-_BACKGROUND_LIMITS: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
+_BACKGROUND_LIMITS: Final = replace(PDF_LIMITS, total_s=_PDF_IDLE_S, background=True)
 # The PDF object with the XMP metadata. Group 1 is its object number, and group 2 its XML.
 _METADATA: Final = re.compile(
     rb"(\d+) 0 obj\s*<</Length \d+/Type/Metadata/Subtype/XML>>\s*stream\r?\n(.*?)\r?\nendstream", re.DOTALL

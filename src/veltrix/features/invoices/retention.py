@@ -8,10 +8,10 @@ overlooked. An `invoice_wish` is an invoice that was requested at checkout but n
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, ErasePerson
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
@@ -27,6 +27,8 @@ from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.records.invoice_keys import InvoiceKeyRecord, invoice_key_records
 from veltrix.foundation.records.store import Record
 from veltrix.ports.registration import Ports
+
+_POSTPONED_REVIEW_MS: Final = 30 * 86_400_000  # how often retention looks for a new date or a cancellation
 
 
 class InvoiceKeyRetention:
@@ -79,7 +81,7 @@ class InvoiceKeyRetention:
     def _request_due_ms(self, event: Event) -> int:
         """Return when a request's key expires or, while that is unknown, when to look again."""
         if event.spec.postponed_ms:
-            return self._ports.clock.now_ms() + limits.POSTPONED_REVIEW_MS
+            return self._ports.clock.now_ms() + _POSTPONED_REVIEW_MS
         return invoice_request_deadline_ms(event.spec)
 
     async def destroy_request_key(self, registration: Registration) -> None:

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
+from typing import Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.commands import Command
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
@@ -37,6 +37,8 @@ from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+
+VAT_REPAIR_SHOWN_MS: Final = 45 * 86_400_000  # a task reports repaired VAT until that month is probably filed
 
 
 class RepairedVat(msgspec.Struct):
@@ -157,7 +159,7 @@ class VatRepair:
             await pause()
         if report_minor or books_minor:
             result = RepairedVat(report_minor, books_minor, event.spec.price_currency)
-            expires_ms = now_ms + limits.VAT_REPAIR_SHOWN_MS
+            expires_ms = now_ms + VAT_REPAIR_SHOWN_MS
             await self.results.add(
                 self.results.new(
                     event.organizer, event.id, result, now_ms, event=event.id, expires_ms=expires_ms

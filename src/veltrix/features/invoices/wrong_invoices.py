@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from contextlib import suppress
+from typing import Final
 
 import msgspec
 
@@ -23,6 +24,8 @@ from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
+
+_WRONG_INVOICES_CHECKED: Final = 25  # in each listing of tasks, in case they were replaced one by one
 
 
 class WrongInvoice(msgspec.Struct):
@@ -56,7 +59,7 @@ class WrongInvoices:
         """Return the wrong invoices by event id. The first few are left out if they were replaced since."""
         invoices = defaultdict(list)
         for position, record in enumerate(await self._records.load_all(organizer)):
-            if position >= limits.WRONG_INVOICES_CHECKED or await self._is_still_wrong(record.value):
+            if position >= _WRONG_INVOICES_CHECKED or await self._is_still_wrong(record.value):
                 invoices[record.document.event].append(record.value)
             else:
                 with suppress(PortError):  # tasks are also listed while the disk is full

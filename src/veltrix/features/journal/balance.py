@@ -10,11 +10,10 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import POTS_OUTSIDE_ACCOUNT, Charge, Entry
 from veltrix.domain.facts import NumberedFact
@@ -28,6 +27,9 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter
 
 _log = get_logger("registration")
+
+JOURNAL_CHECKS_AT_ONCE: Final = 300  # registrations in each measurement
+JOURNAL_UNCHECKED_MAX: Final = 10_000  # beyond that, the oldest are left to the audit
 
 Sums = Counter[tuple[str, str, int, Pot]]
 """Amounts by payment, order, ticket number and pot (journal account). Charges have no payment."""
@@ -55,12 +57,12 @@ class BalanceCheck:
             if (registration := registrations[row.seq]) is not None:
                 orders = newest[registration.id].orders if registration.id in newest else set()
                 newest[registration.id] = _PendingCheck(row, registration, orders | {row.row.order})
-        while len(newest) > limits.JOURNAL_UNCHECKED_MAX:
+        while len(newest) > JOURNAL_UNCHECKED_MAX:
             newest.popitem(last=False)
 
     async def check_next(self) -> None:
         """Check a limited number of registrations. After a `PortError`, the next call continues."""
-        for _ in range(min(len(self._pending_checks), limits.JOURNAL_CHECKS_AT_ONCE)):
+        for _ in range(min(len(self._pending_checks), JOURNAL_CHECKS_AT_ONCE)):
             registration_id, pending = self._pending_checks.popitem(last=False)
             try:
                 await self._check(pending)

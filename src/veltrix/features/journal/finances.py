@@ -50,6 +50,8 @@ from veltrix.ports.journal import CashPosition, JournalRow, MonthFilter, RowFilt
 from veltrix.ports.payment_provider import MovementKind
 from veltrix.ports.registration import Ports
 
+_OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal
+
 MONTH: Final = re.compile(r"[12]\d{3}-(0[1-9]|1[0-2])", re.ASCII)
 _MONTH_PARAM: Final = QueryParam(
     "month", "Only money that moved in this month, such as `2031-03`.", {"type": "string"}
@@ -334,7 +336,7 @@ class FinanceOperations:
         total = (
             Totals().plus(*by_event.values())._replace(due_minor=sum(item.due_minor for item in open_amounts))
         )
-        return JournalTotal(currency, **total._asdict(), events=open_amounts[: limits.OPEN_AMOUNTS_LISTED])
+        return JournalTotal(currency, **total._asdict(), events=open_amounts[:_OPEN_AMOUNTS_LISTED])
 
     async def _event(self, event_id: str) -> Event | None:
         """Return the event, or None if it was deleted."""

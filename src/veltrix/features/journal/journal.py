@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.journal import Totals
@@ -33,6 +34,8 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
+JOURNAL_DELAY_S: Final = 0.5  # facts that arrive within this time share a transaction
+
 
 class Journal(FactReader[int]):
     """Writes and reads the journal. Call `catch_up` before reading. Methods may raise `PortError`."""
@@ -46,8 +49,8 @@ class Journal(FactReader[int]):
         clock: Clock,
         on_stored: Callable[[Sequence[NumberedFact], Sequence[JournalRow]], None],
     ) -> None:
-        failure_log = _log.backoff("journal_not_stored", limits.JOURNAL_DELAY_S, limits.READER_RETRY_MAX_S)
-        super().__init__(queries, clock, partitions, _seq_if_relevant, limits.JOURNAL_DELAY_S, failure_log)
+        failure_log = _log.backoff("journal_not_stored", JOURNAL_DELAY_S, limits.READER_RETRY_MAX_S)
+        super().__init__(queries, clock, partitions, _seq_if_relevant, JOURNAL_DELAY_S, failure_log)
         self._journal = store
         self._converter = converter
         self._on_stored = on_stored

@@ -13,7 +13,6 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import DATE_CHANGED, FactKind, NumberedFact
 from veltrix.domain.identifiers import CommandIds, command_id
@@ -29,6 +28,8 @@ _ATTEMPTS: Final = 20
 _PAYMENTS: Final = 51
 """The number of payments per job for which command ids are derived."""
 _RECORDS_PER_PAGE: Final = 100
+_REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # the search window before the new registration
+_REBOOKING_RECORD_AFTER_MS: Final = 3_600_000  # the search window after it, because clocks differ
 
 
 class LegacyRebookings:
@@ -64,8 +65,8 @@ class LegacyRebookings:
 
         Records are keyed by the old registration, so this scans those created around the new one's decision.
         """
-        before = registration.decided_ms + limits.REBOOKING_RECORD_AFTER_MS, ""
-        while before[0] >= registration.decided_ms - limits.REBOOKING_RECORD_BEFORE_MS:
+        before = registration.decided_ms + _REBOOKING_RECORD_AFTER_MS, ""
+        while before[0] >= registration.decided_ms - _REBOOKING_RECORD_BEFORE_MS:
             records = await self._records.page(organizer, _RECORDS_PER_PAGE, before=before)
             for record in records:
                 if record.value.registration == registration.id:

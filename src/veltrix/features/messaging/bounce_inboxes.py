@@ -7,7 +7,6 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.messaging.bounce_parser import UnusableReport
 from veltrix.features.messaging.bounces import BounceHandler
@@ -17,6 +16,8 @@ from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.notification.accounts import AccountFault, InboxPosition, MailAccounts, MailServers
 from veltrix.ports.registration import Ports
+
+IMAP_POLL_MS: Final = 120_000
 
 _ID: Final = "inbox"
 
@@ -86,10 +87,10 @@ class BounceInboxes:
         now_ms = self._clock.now_ms()
         if isinstance(page, AccountFault):
             return await self._records.change(
-                record, Inbox(login, position, page), due_ms=now_ms + limits.IMAP_POLL_MS
+                record, Inbox(login, position, page), due_ms=now_ms + IMAP_POLL_MS
             )
         for report in page.reports:
             with suppress(UnusableReport, Problem):  # the inbox also gets reports on mail not sent by Veltrix
                 await self._handler.process(report, organizer)
-        due_ms = now_ms if page.has_more else now_ms + limits.IMAP_POLL_MS
+        due_ms = now_ms if page.has_more else now_ms + IMAP_POLL_MS
         return await self._records.change(record, Inbox(login, page.position), due_ms=due_ms)

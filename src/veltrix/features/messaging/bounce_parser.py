@@ -5,7 +5,7 @@ bounces are classified by their wording. A hard bounce means that the mailbox do
 failure or delay is soft. The caller stops mailing an address after a hard bounce, so doubtful cases are soft.
 
 Reports are untrusted input. Only the outer MIME parts are split, and the standard library reads their
-headers. Every size is limited (`domain/limits.py`).
+headers. Every size is limited.
 """
 
 from __future__ import annotations
@@ -25,6 +25,12 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.mail.bounces import FAILURE_HEADER, Cause, cause_of, may_be_report, status_of
 from veltrix.ports.notification.channel import NOTICE_HEADER
+
+REPORT_HEADERS_MAX_BYTES: Final = 64 * 1024
+_REPORT_FIELD_MAX_CHARS: Final = 1_000
+REPORT_RECIPIENTS_MAX: Final = 100
+_REPORT_PARTS_MAX: Final = 8  # on each level of a multipart report
+_REPORT_DEPTH_MAX: Final = 3  # levels
 
 _HEADER_PARSER: Final = BytesHeaderParser(policy=compat32)
 _LINE_ENDS: Final = re.compile(rb"\r\n?")
@@ -128,7 +134,7 @@ def parse_bounce_report(raw: bytes) -> BounceReport:
     is_standard = message.content_type == "multipart/report"
     if not is_standard and not may_be_report(head):
         raise UnusableReport(ReportFault.NO_REPORT)
-    parts = list(_leaves(message, limits.REPORT_DEPTH_MAX))
+    parts = list(_leaves(message, _REPORT_DEPTH_MAX))
     report = _standard_report(parts) or _plain_report(head, _header(message.headers, "subject"), parts)
     if report is None:
         fault = ReportFault.NO_STATUS if _boundary(message.headers) else ReportFault.BROKEN
@@ -209,7 +215,7 @@ def _failure(refusal: str) -> BounceReport:
 def _field_groups(part: _Part) -> list[Message]:
     """Split a machine-readable part into its blocks: one about the message, then one per recipient."""
     groups = [group for group in re.split(rb"\n[ \t]*\n", _decode(part)) if group.strip()]
-    if len(groups) > limits.REPORT_RECIPIENTS_MAX + 1:
+    if len(groups) > REPORT_RECIPIENTS_MAX + 1:
         raise UnusableReport(ReportFault.TOO_MANY)
     return [_parse_headers(group.strip(b"\n") + b"\n\n") for group in groups]
 
@@ -219,7 +225,7 @@ def _leaves(part: _Part, depth: int) -> Iterator[_Part]:
     pieces = []
     if depth and part.content_type.startswith("multipart/") and (boundary := _boundary(part.headers)):
         delimiter = re.escape(b"\n--" + boundary) + rb"(?:--)?[ \t]*(?:\n|$)"
-        pieces = re.split(delimiter, b"\n" + part.content, maxsplit=limits.REPORT_PARTS_MAX)[1:]
+        pieces = re.split(delimiter, b"\n" + part.content, maxsplit=_REPORT_PARTS_MAX)[1:]
     if not pieces:
         yield part
     for piece in pieces:
@@ -235,7 +241,7 @@ def _parse_part(text: bytes) -> _Part:
 
 
 def _parse_headers(block: bytes) -> Message:
-    if len(block) > limits.REPORT_HEADERS_MAX_BYTES:
+    if len(block) > REPORT_HEADERS_MAX_BYTES:
         raise UnusableReport(ReportFault.TOO_LARGE)
     return _HEADER_PARSER.parsebytes(block)
 
@@ -253,7 +259,7 @@ def _decode(part: _Part) -> bytes:
 def _header(block: Message, name: str) -> str:
     """A header as one line of limited length; empty if it is missing. Repeated headers are joined."""
     values = block.get_all(name, [])[:_REPEATED_HEADERS_MAX]
-    return " ".join(" ".join(str(value)[: limits.REPORT_FIELD_MAX_CHARS] for value in values).split())
+    return " ".join(" ".join(str(value)[:_REPORT_FIELD_MAX_CHARS] for value in values).split())
 
 
 def _content_type(headers: Message) -> str:

@@ -45,6 +45,8 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
 _log = get_logger("registration")
+
+SENDING_LIMIT_ATTEMPTS: Final = 72  # outlasts three daily limits
 REPORT_MEDIA_TYPES: Final = ("message/rfc822", "multipart/report", "text/plain", "application/octet-stream")
 _EXAMPLE: Final = (
     "From: MAILER-DAEMON@mx.example.org\r\nTo: no-reply@tickets.example.org\r\n"
@@ -166,7 +168,7 @@ class BounceHandler:
         kind = AdminActionKind.DROP
         detail = f"it came back: {report.status}"
         notice_filter = NoticeFilter(ids=(notice.id,))
-        if report.is_over_limit and delivery.attempts < limits.SENDING_LIMIT_ATTEMPTS:
+        if report.is_over_limit and delivery.attempts < SENDING_LIMIT_ATTEMPTS:
             kind = AdminActionKind.REPLAY
             detail = f"bounce: sending limit {report.status}".rstrip()
             notice_filter = NoticeFilter(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))

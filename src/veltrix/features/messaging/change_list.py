@@ -48,6 +48,8 @@ from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 
+_CHANGES_POLL_S: Final = 0.1  # while a strong read of the changes waits for facts to be published
+
 _CHECKSUM_INDEX, _RECORD_LOG_INDEX, _FIRST_PARTITION_INDEX = range(3)
 """Indexes into a cursor's list of numbers: a checksum of the organizer and the last restore from backup, the
 position in the `RecordChangeLog`, and then one position per partition.
@@ -180,7 +182,7 @@ class ChangeListOperations:
         try:
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
                 while strong and initial_head and head and head.relayed_seq < initial_head.next_seq - 1:
-                    await asyncio.sleep(limits.CHANGES_POLL_S)
+                    await asyncio.sleep(_CHANGES_POLL_S)
                     head = await self._queries.head(partition)
         except TimeoutError:
             raise Problem("unavailable").retry_after(1) from None

@@ -32,6 +32,7 @@ from veltrix.ports.queries import Queries
 
 _CURSOR_VERSION: Final = 1
 _NUMBER_MAX: Final = 2**63 - 1
+_FACTS_SCANNED_MAX: Final = 2_000
 
 
 class FactPage(msgspec.Struct):
@@ -105,7 +106,7 @@ class FactFeedOperations:
         position.first_partition = (first_partition + 1) % partitions
         for step in range(partitions):
             partition = (first_partition + step) % partitions
-            if len(items) >= limit or scanned >= limits.FACTS_SCANNED_MAX:
+            if len(items) >= limit or scanned >= _FACTS_SCANNED_MAX:
                 position.first_partition, has_next_page = partition, True
                 break
             read_count, partition_has_more = await self._read_partition(
@@ -140,7 +141,7 @@ class FactFeedOperations:
             page_limit = min(
                 limits.RELAY_PAGE,
                 last_published_seq - position.last_seq(partition),
-                limits.FACTS_SCANNED_MAX - scanned - read_count,
+                _FACTS_SCANNED_MAX - scanned - read_count,
             )
             if page_limit <= 0 or len(items) >= limit:
                 return read_count, True

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.mail.budget import MailBudget
 from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.ports.notification.notices import EMAIL, OVER_BUDGET, account_target
@@ -17,6 +16,7 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 
 _POLL_MS: Final = 1_000
+MAIL_BUDGET_POLL_MS: Final = 5_000
 
 
 class MailBacklog:
@@ -56,5 +56,5 @@ class MailBacklog:
         target, budget = await self.route(organizer)
         if await self._notification.deliveries.has_backlog(target, organizer, kind, self._clock.now_ms()):
             is_over_budget = budget and await self._notification.deliveries.over_budget(target)
-            return limits.MAIL_BUDGET_POLL_MS if is_over_budget else _POLL_MS
+            return MAIL_BUDGET_POLL_MS if is_over_budget else _POLL_MS
         return 0

@@ -21,6 +21,8 @@ from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import BudgetReads
 from veltrix.ports.system import Clock
 
+_MAIL_FORECAST_MAX_MS: Final = 3_650 * limits.DAY_MS
+
 _MAILING_JOBS: Final = ("invitations", "message")
 _MAILS_PARAM: Final = QueryParam(
     "mails",
@@ -71,9 +73,7 @@ class MailForecastOperations:
         due_ms = now_ms = self._clock.now_ms()
         if budget and (mails := int(additional) + await self._count_waiting(organizer, target, priority)):
             usage, _ = await self._store.mail_usage(target)
-            due_ms = min(
-                budget.due_ms(usage, priority, now_ms, mails - 1), now_ms + limits.MAIL_FORECAST_MAX_MS
-            )
+            due_ms = min(budget.due_ms(usage, priority, now_ms, mails - 1), now_ms + _MAIL_FORECAST_MAX_MS)
         return MailForecast(SendingLimits.of(budget), format_timestamp(due_ms) if due_ms > now_ms else None)
 
     async def _count_waiting(self, organizer: str, target: str, priority: Priority) -> int:

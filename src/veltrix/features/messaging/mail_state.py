@@ -21,6 +21,8 @@ from veltrix.ports.notification.notices import EMAIL, SPOOL, TRANSPORT, account_
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 
+_MAIL_STATE_FRESH_S: Final = 1.0
+
 _SERVER_RESPONSE: Final = re.compile(r"\w+: [45]\d\d\b|bounce: ")  # a detail such as "RCPT: 450 4.7.1"
 
 ANY_ORGANIZER: Final = ""
@@ -38,10 +40,10 @@ class MailStates:
         self._settings = settings
         self._accounts = accounts
         self._notification = notification
-        self._cache = FallbackCache(self._read, clock, limits.MAIL_STATE_FRESH_S, limits.BRANDINGS_CACHED)
+        self._cache = FallbackCache(self._read, clock, _MAIL_STATE_FRESH_S, limits.BRANDINGS_CACHED)
 
     async def of(self, organizer: str) -> MailState:
-        """Return the organizer's mail state, cached for about `limits.MAIL_STATE_FRESH_S`.
+        """Return the organizer's mail state, cached for about `_MAIL_STATE_FRESH_S`.
 
         While it cannot be read, return the last known state.
         """

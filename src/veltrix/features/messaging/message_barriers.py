@@ -8,6 +8,7 @@ and messages wait. A barrier is leased, so that a failed job delays them only fo
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
 import msgspec
 
@@ -17,6 +18,8 @@ from veltrix.domain.events.event import Event
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
+
+MESSAGE_BARRIER_LEASE_MS: Final = 300_000  # how long later news waits for a message whose job stands still
 
 
 class Barrier(msgspec.Struct):
@@ -61,7 +64,7 @@ class MessageBarrierStore:
 
     async def active(self, organizer: str) -> list[Barrier]:
         """Return the barriers whose lease has not ended, the newest first."""
-        since_ms = self._clock.now_ms() - limits.MESSAGE_BARRIER_LEASE_MS
+        since_ms = self._clock.now_ms() - MESSAGE_BARRIER_LEASE_MS
         return [
             record.value
             async for record in self._records.scan(organizer)

@@ -65,6 +65,9 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
 
+MESSAGE_BACKDATING_MS: Final = 60_000  # longer than a change of an event takes to reach a message's job
+MESSAGE_RECHECK_S: Final = 600.0  # how often a scheduled message checks whether its event has moved
+
 KIND: Final = "message"
 """The name under which messages and their jobs are stored."""
 _PAUSE_MS: Final = 1_000
@@ -262,7 +265,7 @@ class MessageSender:
             return await self._send_past_attendee_batch(context, record, event)
         # A person's mails leave in the order of their creation times. These must precede the event's change,
         # even one that is not visible yet, but be recent enough not to count as overdue.
-        backdated_ms = (changed_ms or self._ports.clock.now_ms()) - limits.MESSAGE_BACKDATING_MS
+        backdated_ms = (changed_ms or self._ports.clock.now_ms()) - MESSAGE_BACKDATING_MS
         sent_ms = barrier.sent_ms if barrier else record.value.began_ms
         return await self._send_batch(context, record, event, max(sent_ms, backdated_ms))
 
@@ -528,7 +531,7 @@ class MessageSender:
     def _next_check_ms(self, due_ms: int) -> int:
         """When to check a scheduled message next: periodically before it is due, because its event may be
         moved."""
-        return min(due_ms, self._ports.clock.now_ms() + round(limits.MESSAGE_RECHECK_S * 1000))
+        return min(due_ms, self._ports.clock.now_ms() + round(MESSAGE_RECHECK_S * 1000))
 
 
 async def read_message(ports: NotificationPorts, organizer: str, number: int) -> MessageContent | None:

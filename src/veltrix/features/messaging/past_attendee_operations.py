@@ -3,10 +3,11 @@ them a message about a new event would reach."""
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain import limits
 from veltrix.features.messaging.past_attendees import PastAttendees, asks_for_news
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.schemas.event_times import LocalStart
@@ -19,6 +20,8 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
 from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Queries
+
+_EARLIER_EVENTS_SHOWN: Final = 30
 
 
 class EarlierEvent(msgspec.Struct, LocalStart):
@@ -89,7 +92,7 @@ class PastAttendeeOperations:
         async for view in find_events(self._queries, query):
             if asks_for_news(view.event):
                 events.append(view.event)
-                if len(events) == limits.EARLIER_EVENTS_SHOWN:
+                if len(events) == _EARLIER_EVENTS_SHOWN:
                     break
         return [
             EarlierEvent(

@@ -38,6 +38,9 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
+_PAST_ATTENDEES_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
+_PAST_ATTENDEE_COUNT_TTL_S: Final = 60.0
+
 NEWS_QUESTION: Final = "news"
 _VARIABLE: Final = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 _TEMPLATE_SYNTAX_START: Final = re.compile(r"\{(?=[{%#])")
@@ -149,7 +152,7 @@ class PastAttendees:
         cache_key = tuple(cached_event.event.id for cached_event in (event, *past_events))
         now_s = self._clock.monotonic_s()
         cached = self._count_cache.get(cache_key)
-        if cached is None or cached[0] + limits.PAST_ATTENDEE_COUNT_TTL_S < now_s:
+        if cached is None or cached[0] + _PAST_ATTENDEE_COUNT_TTL_S < now_s:
             cached = now_s, await self._count_uncached(event, past_events)
         self._count_cache[cache_key] = cached
         return cached[1]
@@ -158,7 +161,7 @@ class PastAttendees:
         self, event: CachedEvent, past_events: Sequence[CachedEvent]
     ) -> tuple[int, bool]:
         ids_per_event = [await self.opted_in_ids(cached_event) for cached_event in past_events]
-        if sum(map(len, ids_per_event)) > limits.PAST_ATTENDEES_COUNTED_MAX:
+        if sum(map(len, ids_per_event)) > _PAST_ATTENDEES_COUNTED_MAX:
             return sum(map(len, ids_per_event)), False
         address_hashes = set[str]()
         for event_index, registration_ids in enumerate(ids_per_event):

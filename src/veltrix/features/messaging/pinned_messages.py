@@ -7,6 +7,7 @@ deleting or stopping the message removes it from all pages.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -17,6 +18,8 @@ from veltrix.features.messaging.message_schemas import Message, MessageStatus
 from veltrix.foundation.records.cache import RecordCache
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.registration import Ports
+
+_PINNED_MESSAGES_SHOWN: Final = 3  # on one page, the newest
 
 
 class PinnedMessages:
@@ -65,7 +68,7 @@ class PinnedMessages:
         for pin in await self._pins.page(
             event.organizer, limits.MESSAGES_PER_EVENT_MAX, about=registration.id
         ):
-            if reader_ids.intersection(pin.value) and len(messages) < limits.PINNED_MESSAGES_SHOWN:
+            if reader_ids.intersection(pin.value) and len(messages) < _PINNED_MESSAGES_SHOWN:
                 record = await self._messages.get(event.organizer, pin.id.partition("/")[0])
                 if record is not None and record.value.status is not MessageStatus.STOPPED:
                     messages.append(record.value)

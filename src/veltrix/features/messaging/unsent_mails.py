@@ -24,6 +24,8 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.registration import NotificationPorts, Ports
 
+_UNSENT_MAILS_PAGE: Final = 1_000
+
 _POSITION_RECORD_ID: Final = "position"
 """The id of each organizer's single `_Position` record."""
 
@@ -45,7 +47,7 @@ class UnsentMails:
         self._positions = RecordStore(ports.documents, signer, ports.entropy, "mail_catch_up", _Position)
 
     async def count_waiting(self, organizer: str) -> int:
-        """Count the people who wait for their tickets, among the newest `limits.UNSENT_MAILS_PAGE` unsent
+        """Count the people who wait for their tickets, among the newest `_UNSENT_MAILS_PAGE` unsent
         mails.
         """
         position = await self._positions.get(organizer, _POSITION_RECORD_ID)
@@ -80,7 +82,7 @@ class UnsentMails:
         before = None
         deliveries = self._notification.deliveries
         is_upcoming = dict[str, bool]()
-        while page := await deliveries.unsent(organizer, after, before, limits.UNSENT_MAILS_PAGE):
+        while page := await deliveries.unsent(organizer, after, before, _UNSENT_MAILS_PAGE):
             before = page[-1].place
             waiting = []
             for delivery in page:

@@ -17,6 +17,8 @@ from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, Operatio
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
 
+_AUDIT_SCANNED_MAX: Final = 5_000  # entries scanned per request
+
 _FILTERS: Final = ("event", "registration", "by", "operation")
 
 
@@ -106,7 +108,7 @@ class AuditLogOperations:
         last_scanned: Record[AuditLogRecord] | None = None
         filters_in_memory = "by" in query or "operation" in query or key.events
         size = limits.PAGE_MAX_ROWS if filters_in_memory else limit
-        for _ in range(limits.AUDIT_SCANNED_MAX // limits.PAGE_MAX_ROWS):
+        for _ in range(_AUDIT_SCANNED_MAX // limits.PAGE_MAX_ROWS):
             page = await self._audit_log.records.page(
                 key.organizer, size, event=query.get("event", ""), about=query.get("registration", ""),
                 before=before,

@@ -8,7 +8,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.codes import has_inactive_batches, locked_by_activation
 from veltrix.domain.commands import ChangeEvent
 from veltrix.domain.credentials import Signer
@@ -26,6 +25,8 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.operations import EVENTS, Idempotency, Operation
 from veltrix.foundation.web.requests import HttpRequest, JsonResponse
 from veltrix.ports.access import Scope
+
+CODE_REPAIR_SHOWN_MS: Final = 14 * 86_400_000  # how long a task reports repaired codes
 
 _PATH: Final = "/v1/events/{event}/activate-codes"
 
@@ -74,7 +75,7 @@ class CodeRepairs:
         if view is None or not _is_harmless_to_repair(view.event):
             return
         now_ms = self._ports.clock.now_ms()
-        until_ms = now_ms + limits.CODE_REPAIR_SHOWN_MS
+        until_ms = now_ms + CODE_REPAIR_SHOWN_MS
         await self.repairs.update(
             organizer, event_id, lambda _: until_ms, now_ms, event=event_id, expires_ms=until_ms
         )

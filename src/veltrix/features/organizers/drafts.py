@@ -21,6 +21,8 @@ from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
 
+_DRAFTS_SHOWN: Final = 10
+
 _ID: Final = re.compile(r"[0-9a-f]{16,64}", re.ASCII)
 
 
@@ -64,12 +66,12 @@ class DraftOperations:
         "List drafts of new events",
         EVENTS,
         scope=Scope.WRITE,
-        query=(CURSOR, limit_param(limits.DRAFTS_SHOWN)),
+        query=(CURSOR, limit_param(_DRAFTS_SHOWN)),
         returns="A page, the newest first",
         problems=("bad_cursor",),
     )
     async def list_drafts(self, organizer: str, query: Query) -> DraftList:
-        limit = page_size(query, limits.DRAFTS_SHOWN)
+        limit = page_size(query, _DRAFTS_SHOWN)
         before = parse_time_cursor(query, "drafts", organizer)
         records = await self._records.page(organizer, limit + 1, before=before)
         page = DraftList([_draft_out(record) for record in records[:limit]])

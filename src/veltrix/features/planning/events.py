@@ -7,7 +7,6 @@ from bisect import bisect_right
 from dataclasses import replace
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.validation.event import allows_draw
 from veltrix.features.planning.inputs import Arrival, DrawState, Payment, Situation
@@ -16,6 +15,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 
 _HOUR_MS: Final = 3_600_000
 _PERIODS_MAX: Final = 720
+_PLAN_ARRIVALS_READ: Final = 20_000
 
 
 def situation_of(view: EventView, people: int) -> Situation:
@@ -62,7 +62,7 @@ async def load_arrival_pattern(queries: Queries, event: str) -> Arrival | None:
     times_ms: list[int] = []
     async for page in registration_pages(queries, Filter(event)):
         times_ms += [registration.decided_ms for registration in page]
-        if len(times_ms) >= limits.PLAN_ARRIVALS_READ:
+        if len(times_ms) >= _PLAN_ARRIVALS_READ:
             break
     return arrival_pattern(times_ms)
 

@@ -13,7 +13,6 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix import __version__
-from veltrix.domain import limits
 from veltrix.features.planning.inputs import Calibration
 from veltrix.features.planning.schemas import MeasurementStatus
 from veltrix.features.planning.store import load_calibration
@@ -22,6 +21,9 @@ from veltrix.ports.calibrator import Calibrator
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
+
+PLAN_MEASURING_MAX_S: Final = 300
+PLAN_MEASURING_EVERY_S: Final = 900  # how often organizers can have the machine measured, if it fails
 
 KIND: Final = "calibration-attempt"
 _NO_ORGANIZER: Final = ""
@@ -89,7 +91,7 @@ class Measurements:
         while self._calibrator is not None:
             attempt = await self._claimed_attempts.get()
             try:
-                async with asyncio.timeout(limits.PLAN_MEASURING_MAX_S):
+                async with asyncio.timeout(PLAN_MEASURING_MAX_S):
                     await self._calibrator.calibrate()
             except (PortError, TimeoutError) as error:
                 _log.warning("calibration_failed", error=str(error) or "it took too long")
@@ -109,9 +111,9 @@ class Measurements:
         if attempt is not None:
             state, started_ms = attempt.content.split()
             age_s = abs(self._clock.now_ms() - int(started_ms)) / 1000
-            if state == _RUNNING and age_s < limits.PLAN_MEASURING_MAX_S:
+            if state == _RUNNING and age_s < PLAN_MEASURING_MAX_S:
                 return MeasurementStatus.RUNNING
-            if age_s < limits.PLAN_MEASURING_EVERY_S:
+            if age_s < PLAN_MEASURING_EVERY_S:
                 return MeasurementStatus.MANUAL
         # Do not run a benchmark while the server is under heavy load.
         return MeasurementStatus.BUSY if self._is_under_heavy_load() else MeasurementStatus.POSSIBLE

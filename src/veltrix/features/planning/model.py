@@ -45,6 +45,8 @@ _CLUSTER_HTTP_FACTOR: Final = 2.0  # its HTTP processes also talk to the engines
 _CLUSTER_CPU_FACTOR: Final = 2.9  # all services, engines and load balancers
 _CLUSTER_IDLE_CORES: Final = 0.45  # heartbeats and polls
 _EPSILON: Final = 1e-6
+PLAN_STEPS: Final = 1_000  # longer sales are modelled in steps of more than a second
+_PLAN_MAIL_WAIT_S: Final = 3_600  # a mail that waits longer counts as late
 
 Load = dict[Resource, float]
 """The seconds for which work occupies each whole resource: 8 ms of CPU time occupy four cores for 2 ms."""
@@ -106,7 +108,7 @@ class Outcome:
     late_payments: float = 0.0
     """The number of payments that wait longer than seats are reserved."""
     late_mails: float = 0.0
-    """The number of mails that wait longer than `limits.PLAN_MAIL_WAIT_S`."""
+    """The number of mails that wait longer than `_PLAN_MAIL_WAIT_S`."""
     sold_out_s: float | None = None
     half_answered_s: float = 0.0
     all_answered_s: float = 0.0
@@ -308,7 +310,7 @@ class _Run:
         if setup.has_notice_process:
             # Mails then cost the decider nothing, but their own process limits their rate.
             mails_per_s = min(mails_per_s, 1 / max(_EPSILON, mail.pop(Resource.DECIDER)))
-        self._mails = _Backlog(mail, mails_per_s, limits.PLAN_MAIL_WAIT_S, setup.mail_budget)
+        self._mails = _Backlog(mail, mails_per_s, _PLAN_MAIL_WAIT_S, setup.mail_budget)
         self._mail_delay_s = 0.0 if setup.is_cluster else setup.mail_delay_s
         self._delayed_mails: list[tuple[Group, float]] = []
         self._start_s = self._rush_duration_s = 0.0
@@ -320,7 +322,7 @@ class _Run:
         # Estimate the duration generously, to choose a tick length that keeps the number of ticks bounded.
         serving_s = situation.people * sum(max(load.values()) for load in self._loads.values())
         longest_s = situation.arrival.within_s + situation.typing_s + serving_s
-        self._outcome = Outcome(step_s=max(1, math.ceil(longest_s / limits.PLAN_STEPS)))
+        self._outcome = Outcome(step_s=max(1, math.ceil(longest_s / PLAN_STEPS)))
         self._ticks_per_step = max(1, min(_TICKS_PER_S_MAX, int(_TARGET_TICKS / (longest_s + 1))))
         self._tick_s = self._outcome.step_s / self._ticks_per_step
         if not situation.seats:

@@ -45,6 +45,8 @@ MAX_SLOWDOWN: Final = 1.4
 _EXTRAPOLATION_MARGIN: Final = 0.05
 """The additional relative error for a setup that differs from the measured one."""
 _MEMORY_ERROR: Final = 0.2
+_PLAN_DRAW_DEMAND: Final = 3  # people per seat from which a draw is suggested
+_PLAN_DRAW_SOLD_OUT_S: Final = 300  # a draw is suggested only if seats sell out this fast
 _WIDE_RANGE_THRESHOLD: Final = MAX_SLOWDOWN - 1 + _EXTRAPOLATION_MARGIN
 """The relative deviation from the likely time beyond which a range is reported as wide."""
 # The least distance from the likely time to the upper end of its range.
@@ -310,8 +312,8 @@ def _with_draw(
     """Return a draw's effect if the sale is a race that most people lose, and a draw has room for all."""
     sold_out_s = baseline.likely.sold_out_s
     max_entries = limits.DRAW_ENTRIES_MAX * situation.events
-    is_race = sold_out_s is not None and sold_out_s <= limits.PLAN_DRAW_SOLD_OUT_S
-    is_oversubscribed = 0 < limits.PLAN_DRAW_DEMAND * situation.seats <= situation.people <= max_entries
+    is_race = sold_out_s is not None and sold_out_s <= _PLAN_DRAW_SOLD_OUT_S
+    is_oversubscribed = 0 < _PLAN_DRAW_DEMAND * situation.seats <= situation.people <= max_entries
     if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):
         return None
     alternative = _run(replace(_as_draw_entries(situation), arrival=_OVER_A_DAY), setup, calibration)

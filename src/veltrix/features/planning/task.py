@@ -7,16 +7,16 @@ from typing import BinaryIO, Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.features.planning.inputs import Calibration, Situation
 from veltrix.features.planning.prediction import predict
 from veltrix.features.planning.results import Prediction
 from veltrix.ports.isolation import Isolation, Limits
 
+_PLAN_TASK_BYTES: Final = 512 * 2**20  # the memory of the subprocess that computes a prediction
+_PLAN_TASK_S: Final = 20  # the time limit of that subprocess
+
 # The limits are memory, file size, CPU time and total time.
-_LIMITS: Final = Limits(
-    limits.PLAN_TASK_BYTES, limits.PLAN_TASK_BYTES, limits.PLAN_TASK_S, limits.PLAN_TASK_S
-)
+_LIMITS: Final = Limits(_PLAN_TASK_BYTES, _PLAN_TASK_BYTES, _PLAN_TASK_S, _PLAN_TASK_S)
 
 
 async def predict_isolated(

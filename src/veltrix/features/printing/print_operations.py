@@ -45,6 +45,9 @@ from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Queries
 
+BADGES_PER_BATCH: Final = 500  # badges typeset at once; longer files are sent in parts
+ATTENDEES_PER_BATCH: Final = 2_500  # people on an attendance list who are typeset at once
+
 _LABELS: Final = QueryParam(
     "labels",
     "The sheet, by Avery's product number, or one badge a page with its size in millimetres: `90x55`. Without"
@@ -158,7 +161,7 @@ class PrintOperations:
         if query["checked_in"] == "true":  # others of the same registration may not have come
             people = [person for person in people if person["present"]]
         return await self._render_response(
-            request, cached_event, "certificates", people, data, limits.BADGES_PER_BATCH, throttle
+            request, cached_event, "certificates", people, data, BADGES_PER_BATCH, throttle
         )
 
     @Operation(
@@ -189,7 +192,7 @@ class PrintOperations:
             throttle,
         )
         return await self._render_response(
-            request, cached_event, "attendance", people, data, limits.ATTENDEES_PER_BATCH, throttle
+            request, cached_event, "attendance", people, data, ATTENDEES_PER_BATCH, throttle
         )
 
     async def _render_badges(
@@ -221,7 +224,7 @@ class PrintOperations:
         data = await self._layouts.badges(cached_event.event, design, sheet, language)
         per_sheet = sheet.columns * sheet.rows
         # Round the number of badges per part up to whole sheets.
-        part_size = -(-limits.BADGES_PER_BATCH // per_sheet) * per_sheet
+        part_size = -(-BADGES_PER_BATCH // per_sheet) * per_sheet
         data["skip"] = skip % per_sheet
         return await self._render_response(request, cached_event, "badges", people, data, part_size, throttle)
 

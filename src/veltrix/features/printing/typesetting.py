@@ -14,7 +14,6 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.features.printing.pdf_merging import PdfMerger, PdfPart, renumber_objects
 from veltrix.formats.formatting.qr_codes import qr_code
 from veltrix.foundation.jobs.runner import Throttle
@@ -25,14 +24,20 @@ from veltrix.ports.isolation import Isolation, Limits, TaskFailed
 
 _log = get_logger("registration")
 
+_PDF_MEMORY_MAX_BYTES: Final = 4 * 1024**3  # address space; the text engine reserves more than it uses
+_PDF_MAX_BYTES: Final = 64 * 1024 * 1024
+_PDF_CPU_S: Final = 120
+_PDF_TOTAL_S: Final = 300.0
+_PDF_WARM_S: Final = 60.0
+
 PDF: Final = "application/pdf"
 FONTS: Final = PurePath(__file__).with_name("fonts")
 PDF_LIMITS: Final = Limits(
-    limits.PDF_MEMORY_MAX_BYTES,
-    limits.PDF_MAX_BYTES,
-    limits.PDF_CPU_S,
-    limits.PDF_TOTAL_S,
-    warm_s=limits.PDF_WARM_S,
+    _PDF_MEMORY_MAX_BYTES,
+    _PDF_MAX_BYTES,
+    _PDF_CPU_S,
+    _PDF_TOTAL_S,
+    warm_s=_PDF_WARM_S,
 )
 _PICTOGRAPH: Final = (
     "(?![★☆♩-♯✓✗])[\u231a\u231b\u2328\u23cf\u23e9-\u23fa\u24c2\u25fb-\u25fe\u2600-\u27bf\u2934\u2935"

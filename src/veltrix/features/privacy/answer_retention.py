@@ -52,6 +52,9 @@ from veltrix.ports.paging import all_registrations, find_events
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
+_ANSWER_RETENTION_POLL_S: Final = 3_600.0  # between scans for answers that are due for deletion
+_KEYS_DESTROYED_AT_ONCE: Final = 5_000
+
 KIND: Final = "answers"
 _log = get_logger("registration")
 _CONSENT_KINDS: Final = frozenset({QuestionKind.CONSENT, QuestionKind.PERMISSION})
@@ -141,7 +144,7 @@ class AnswerRetention:
                 await self.start_due_jobs()
             except PortError as error:
                 _log.warning("answers_not_deleted", error=str(error))
-            await asyncio.sleep(limits.ANSWER_RETENTION_POLL_S)
+            await asyncio.sleep(_ANSWER_RETENTION_POLL_S)
 
     async def start_due_jobs(self) -> None:
         """Start a job for each due event: at most one for each event and day, across all processes."""
@@ -280,7 +283,7 @@ class AnswerRetention:
                 if payload.key_id not in used_key_ids
             }
             await context.throttle()  # let waiting requests run
-            if len(unused_keys) >= limits.KEYS_DESTROYED_AT_ONCE:
+            if len(unused_keys) >= _KEYS_DESTROYED_AT_ONCE:
                 await self._destroy(cached_event, unused_keys, context)
                 unused_keys = {}
         await self._destroy(cached_event, unused_keys, context)

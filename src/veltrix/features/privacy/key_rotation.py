@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, AttributeKey, ErasePerson
@@ -26,6 +26,8 @@ from veltrix.foundation.records.personal import PersonalRecords
 from veltrix.foundation.records.store import Record
 from veltrix.ports.paging import history_of
 from veltrix.ports.registration import Ports
+
+_KEYS_DESTROYED_POLL_S: Final = 0.1
 
 
 @dataclass(slots=True)
@@ -68,7 +70,7 @@ class KeyRotation:
         with suppress(TimeoutError):
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
                 while await self.ports.vault.existing(list(secrets)):  # noqa: ASYNC110 - another process
-                    await asyncio.sleep(limits.KEYS_DESTROYED_POLL_S)
+                    await asyncio.sleep(_KEYS_DESTROYED_POLL_S)
         await self._reencrypt_records(retired_keys)
 
     async def _reencrypt_records(self, retired_keys: _OldKeys) -> None:

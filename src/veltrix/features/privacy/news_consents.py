@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from typing import Final
 
 import msgspec
 
@@ -38,6 +39,8 @@ from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
 from veltrix.ports.notification.settings import Reason
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
+
+CONSENT_REVIEW_PAUSE_MS: Final = 120_000  # so that one review covers the many unsubscriptions after a mailing
 
 
 class ConsentReview(msgspec.Struct):
@@ -99,7 +102,7 @@ class NewsConsents:
         query = EventQuery(record.id, order=EventOrder.LATEST_START, having=EventTrait.PERMISSION_QUESTION)
         views = await queries.events(query, review.last_event, limit=1)
         if not views:
-            following = ConsentReview(pause_until_ms=now_ms + limits.CONSENT_REVIEW_PAUSE_MS)
+            following = ConsentReview(pause_until_ms=now_ms + CONSENT_REVIEW_PAUSE_MS)
             await self._reviews.change(record, following, due_ms=now_ms if review.is_requested else 0)
             return
         event = views[0].event

@@ -11,6 +11,8 @@ from veltrix.ports.notification.settings import Reason
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 
+_RETURNED_MAILS_READ: Final = 500
+
 _UNDELIVERABLE: Final = frozenset({NoticeStatus.REFUSED, NoticeStatus.DEAD})
 
 
@@ -27,7 +29,7 @@ class BouncedMail:
         take part.
         """
         query = NoticeFilter(event=event, statuses=_UNDELIVERABLE)
-        failed = await self._ports.deliveries.search(query, None, limits.RETURNED_MAILS_READ)
+        failed = await self._ports.deliveries.search(query, None, _RETURNED_MAILS_READ)
         failed += await self._late_bounces(event)
         recipients: dict[str, set[str]] = {}
         for delivery in failed:
@@ -56,7 +58,7 @@ class BouncedMail:
         view = await self._queries.event(event)
         cursor = None
         notice_ids: list[str] = []
-        while view is not None and len(notice_ids) < limits.RETURNED_MAILS_READ:
+        while view is not None and len(notice_ids) < _RETURNED_MAILS_READ:
             page = await self._ports.notification_settings.suppressions(
                 view.event.organizer, cursor, limits.PAGE_MAX_ROWS
             )
@@ -67,7 +69,7 @@ class BouncedMail:
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
             cursor = page[-1].address, page[-1].category
-        ids = tuple(filter(None, notice_ids))[: limits.RETURNED_MAILS_READ]
+        ids = tuple(filter(None, notice_ids))[:_RETURNED_MAILS_READ]
         return (
             await self._ports.deliveries.search(NoticeFilter(event=event, ids=ids), None, len(ids))
             if ids

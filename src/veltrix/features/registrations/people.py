@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from dataclasses import replace
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
@@ -30,6 +31,9 @@ from veltrix.ports.people_search import (
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
+_SEARCH_EVENT_S: Final = 5.0  # the time budget for decrypting one event's search texts
+_SUMMARY_TAGS_WAIT_S: Final = 0.1  # in a larger event
+
 
 class People:
     """Implements `PeopleSearch`."""
@@ -54,7 +58,7 @@ class People:
         event, is_complete = query.wanted.event, True
         if (query.text.strip() or query.tags) and (view := await self._queries.event(event)):
             found = await self.texts.search(
-                view.event.organizer, [event], query.text, limits.SEARCH_EVENT_S, query.tags
+                view.event.organizer, [event], query.text, _SEARCH_EVENT_S, query.tags
             )
             ids, is_complete = found[event]
             query = replace(query, text="", tags=())
@@ -90,7 +94,7 @@ class People:
             task = self._tag_counts[event.id] = asyncio.create_task(counting, name="people/tags")
             task.add_done_callback(lambda _: self._tag_counts.pop(event.id))
             task.add_done_callback(lambda done: done.cancelled() or done.exception())  # nobody may be waiting
-        await asyncio.wait([task], timeout=limits.SUMMARY_TAGS_WAIT_S)
+        await asyncio.wait([task], timeout=_SUMMARY_TAGS_WAIT_S)
         return task.result() if task.done() else None
 
     async def suspicious(self, event: Event, orders: EventOrders) -> Totals:

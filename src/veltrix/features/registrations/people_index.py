@@ -48,6 +48,9 @@ from veltrix.ports.vault import Vault
 
 _BATCH_SIZE: Final = 100
 _FACTS_PER_PAGE: Final = 1_000
+SEARCH_EVENT_ROWS: Final = 10  # what an event's settings count as
+_SEARCH_LOADS_AT_ONCE: Final = 8
+SEARCH_REPLAYED_FACTS_MAX: Final = 10_000  # beyond these and its own rows, an index is loaded again
 
 
 @dataclass(slots=True)
@@ -85,7 +88,7 @@ class _EventIndex:
     @property
     def rows(self) -> int:
         """The size in memory. An event's settings count as some rows."""
-        return limits.SEARCH_EVENT_ROWS + len(self.entries)
+        return SEARCH_EVENT_ROWS + len(self.entries)
 
 
 class PeopleIndex:
@@ -99,7 +102,7 @@ class PeopleIndex:
         self._queries = queries
         self._vault = vault
         self._events: OrderedDict[str, _EventIndex] = OrderedDict()
-        self._loads = asyncio.Semaphore(limits.SEARCH_LOADS_AT_ONCE)
+        self._loads = asyncio.Semaphore(_SEARCH_LOADS_AT_ONCE)
         self._update_lock = asyncio.Lock()
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
@@ -184,7 +187,7 @@ class PeopleIndex:
         for partition, indexes in by_partition.items():
             last_seq = await self._last_seq(partition)
             for event, index in list(indexes.items()):
-                if last_seq - index.last_fact_seq > limits.SEARCH_REPLAYED_FACTS_MAX + index.rows:
+                if last_seq - index.last_fact_seq > SEARCH_REPLAYED_FACTS_MAX + index.rows:
                     del indexes[event]
                     self._events.pop(event, None)
             if any(index.last_fact_seq < last_seq for index in indexes.values()):

@@ -24,7 +24,6 @@ from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
-from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot, Rates
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.money.vat import charged_rates
@@ -43,6 +42,8 @@ from veltrix.ports.people_search import AmountsByRates, Answered, Counts, Report
 
 _QUARTER_HOUR_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
+_ANSWERS_LISTED_MAX: Final = 500  # different answers to a question in a report, the most frequent ones
+_ANSWER_LISTED_MAX_CHARS: Final = 300
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
 everybody who answered the question, and as a ticket type all types."""
@@ -216,7 +217,7 @@ def _any_answer_pair(question: str) -> AnswerPair:
 def _normalize_answer(answer: str | bool | float) -> AnswerValue:
     if isinstance(answer, bool):
         return "true" if answer else "false"
-    return sys.intern(answer.strip()[: limits.ANSWER_LISTED_MAX_CHARS]) if isinstance(answer, str) else answer
+    return sys.intern(answer.strip()[:_ANSWER_LISTED_MAX_CHARS]) if isinstance(answer, str) else answer
 
 
 def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
@@ -226,7 +227,7 @@ def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
     return Answered(
         respondents,
         len(ranked),
-        ranked[: limits.ANSWERS_LISTED_MAX],
+        ranked[:_ANSWERS_LISTED_MAX],
         sum(_number(value) * standing.places for value, standing in ranked),
     )
 

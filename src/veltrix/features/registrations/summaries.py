@@ -10,7 +10,6 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain import limits
 from veltrix.domain.events.counters import Counters
 from veltrix.features.registrations.order_rows.figures import HOUR_MS
 from veltrix.features.registrations.order_rows.reader import OrderRows
@@ -22,6 +21,8 @@ from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+
+_SUSPICIOUS_GROUPS_SHOWN: Final = 20
 
 # The counters for the four numbers of `TicketTotals`, in field order.
 _TICKET_COUNTERS: Final = ("taken", "waiting", "checked_in", "with_ticket")
@@ -191,7 +192,7 @@ class SummaryOperations:
             event.id, totals.complete and tags is not None, counts["registrations"], tickets, payments, hours,
             tags or {}, len(bounced), await orders.duplicates(),
             sum(group.orders for group in groups), sum(group.seats for group in groups),
-            groups[: limits.SUSPICIOUS_GROUPS_SHOWN],
+            groups[: _SUSPICIOUS_GROUPS_SHOWN],
             counters.turned_away(self._clock.now_ms()),
         )  # fmt: skip
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0

@@ -39,6 +39,9 @@ from veltrix.ports.registration import Ports
 _CODE_PREFIX_MIN_CHARS: Final = 4
 """Ids and payment references match only by a prefix of at least this length, because an arbitrary part of
 them could equal a short name."""
+_SEARCH_ROWS_AT_ONCE: Final = 5_000  # cached texts that are compared before other tasks run
+_SEARCH_NOTES_REREAD_MS: Final = 300_000  # a note whose write is slow may appear with such an old time
+_TAGS_SHOWN_MAX: Final = 100  # of an event's tags, the most frequent ones
 
 
 class Matches(NamedTuple):
@@ -140,7 +143,7 @@ class TextSearch:
         self._evict(keep=[event])
         originals = {tag: original for note in notes for tag, original in note.tags.items()}
         counts = Counter(tag for note in notes for tag in note.tags)
-        return {originals[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
+        return {originals[tag]: count for tag, count in counts.most_common(_TAGS_SHOWN_MAX)}
 
     def forget(self, event: str) -> None:
         """Call when an erasure is published. Its keys are gone by then, so the person is not cached again."""
@@ -172,7 +175,7 @@ class TextSearch:
                 entry = _CachedEvent(version)
             entry.stored = version
             cached[event] = self._events[event] = entry
-        read_ms = self._ports.clock.now_ms() - limits.SEARCH_NOTES_REREAD_MS
+        read_ms = self._ports.clock.now_ms() - _SEARCH_NOTES_REREAD_MS
         since_ms = min((entry.notes_read_ms for entry in cached.values()), default=0)
         async for page in self._notes.changes_since(
             organizer, events[0] if len(events) == 1 else "", since_ms
@@ -252,8 +255,8 @@ class _Matcher:
 
     async def find(self, entry: _CachedEvent) -> Matches:
         texts, matches, is_complete = list(entry.texts.values()), [], entry.is_complete
-        for start in range(0, len(texts), limits.SEARCH_ROWS_AT_ONCE):
-            matches += self._among(texts[start : start + limits.SEARCH_ROWS_AT_ONCE], entry)
+        for start in range(0, len(texts), _SEARCH_ROWS_AT_ONCE):
+            matches += self._among(texts[start : start + _SEARCH_ROWS_AT_ONCE], entry)
             await asyncio.sleep(0)
         matches.sort(key=attrgetter("arrival"), reverse=True)
         return Matches([text.registration for text in matches], is_complete)

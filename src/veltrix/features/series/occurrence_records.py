@@ -6,17 +6,19 @@ Organizers edit these records at single dates, so the series' own are those that
 from __future__ import annotations
 
 from collections import Counter
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.features.organizers.record_copies import EventRecords, PlannedMessage, RecordCopier
 from veltrix.features.series.records import Series
 from veltrix.ports.queries import Queries
+
+_SERIES_COMPARED_DATES: Final = 5  # the last dates, whose common messages and design a new date gets
 
 
 async def series_records(queries: Queries, copier: RecordCopier, series: Series) -> EventRecords:
     """Return what most of the last dates have, and at least two. Half suffice for `Series.first_records`."""
     event_ids = [occurrence.event for occurrence in series.dates if occurrence.event]
-    views = [await queries.event(event_id) for event_id in event_ids[-limits.SERIES_COMPARED_DATES :]]
+    views = [await queries.event(event_id) for event_id in event_ids[-_SERIES_COMPARED_DATES:]]
     by_date = [await copier.records_of(view.event) for view in views if view]
     counts = Counter(fingerprint for records in by_date for fingerprint in records)
     # Release 1.1.0 has copied messages for the people of earlier events as messages to everybody.

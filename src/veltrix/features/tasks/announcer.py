@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.tasks.kinds import Notify, Task
@@ -23,6 +22,8 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.ports.access import ApiKey
 from veltrix.ports.members import Member
+
+_NEWS_LINES_MAX: Final = 50  # tasks or events in a mail or webhook
 
 
 class Subscriber(NamedTuple):
@@ -120,7 +121,7 @@ class NewsAnnouncer:
                 if key.can_access_event(sale.event) and sale.event in listing.views
             ]
             if subscriber.wants_summary and sales:
-                lines = [_sale_line(sale, listing, fmt) for sale in sales[: limits.NEWS_LINES_MAX]]
+                lines = [_sale_line(sale, listing, fmt) for sale in sales[:_NEWS_LINES_MAX]]
                 tickets = sum(sale.tickets for sale in sales)
                 summary = SummaryMail(
                     fmt.language, url, lines, tickets, len(_tasks_to_mail(listing.tasks, key))
@@ -130,7 +131,7 @@ class NewsAnnouncer:
     def _public_tasks(self, tasks: list[Task], listing: TaskListing, fmt: Formatter) -> list[PublicTask]:
         return [
             public_task(task, listing.views.get(task.event), fmt, self.settings.current.base_url)
-            for task in tasks[: limits.NEWS_LINES_MAX]
+            for task in tasks[:_NEWS_LINES_MAX]
         ]
 
 

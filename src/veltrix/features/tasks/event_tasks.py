@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
@@ -44,6 +45,11 @@ from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
+_TASK_PAYMENTS_READ: Final = 20  # an event's newest online payments, to find the last one that was tried
+_TASK_ROWS_WAIT_S: Final = 1.0  # for an event's order rows, if they are far behind
+_TASK_STATEMENT_MS: Final = 86_400_000  # before a reservation expires, a bank statement is requested
+_TASK_STATEMENT_VALID_MS: Final = 2 * 86_400_000  # unless one was imported within this time before it expires
+
 
 @dataclass(frozen=True)
 class EventTaskFinder:
@@ -63,7 +69,7 @@ class EventTaskFinder:
         Return (tasks, real money paid, number of test mode tickets, `expiries_ms` for `poll`).
         """
         try:
-            async with asyncio.timeout(limits.TASK_ROWS_WAIT_S):
+            async with asyncio.timeout(_TASK_ROWS_WAIT_S):
                 orders = await self.orders.of_event(event.id)
         except TimeoutError:
             return None
@@ -174,9 +180,7 @@ class EventTaskFinder:
             if expiries_ms and await self._needs_statement(event, expiries_ms):
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
-            recent_payments = await self.payments.page(
-                event.organizer, limits.TASK_PAYMENTS_READ, event=event.id
-            )
+            recent_payments = await self.payments.page(event.organizer, _TASK_PAYMENTS_READ, event=event.id)
             last_attempt = next(
                 (record for record in recent_payments if record.value.stage is not Stage.WAITING), None
             )
@@ -208,8 +212,8 @@ class EventTaskFinder:
         """Return whether a bank statement should be imported, because an unpaid order expires soon and its
         transfer may have arrived since the last statement.
         """
-        checked_until_ms = await self.statement_times.last_ms(event) + limits.TASK_STATEMENT_VALID_MS
-        soon_ms = self.ports.clock.now_ms() + limits.TASK_STATEMENT_MS
+        checked_until_ms = await self.statement_times.last_ms(event) + _TASK_STATEMENT_VALID_MS
+        soon_ms = self.ports.clock.now_ms() + _TASK_STATEMENT_MS
         return any(checked_until_ms < expiry_ms <= soon_ms for expiry_ms in expiries_ms)
 
     async def _undeliverable_invitations(self, event: Event) -> list[str]:

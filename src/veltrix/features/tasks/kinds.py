@@ -28,6 +28,9 @@ from veltrix.formats.texts import texts
 from veltrix.ports.access import ApiKey
 from veltrix.ports.members import Role
 
+_TASK_LINKED_ORDERS_MAX: Final = 40  # order ids in the link of a task, which must fit a chat message
+_TASK_REMINDER_MS: Final = 2 * 86_400_000  # before a task's deadline
+
 PAYMENT_ACCOUNT_PAGE: Final = "/console/payment-account"
 RESTORE_PAGE: Final = "/console/restore"
 _MAIL_ACCOUNT_PAGE: Final = "/console/mail-account"
@@ -266,11 +269,11 @@ class Task(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def linked_to_orders(self) -> Self:
         """Return the task with a link to the orders that are its cases."""
-        linked_ids = ",".join(self.cases[: limits.TASK_LINKED_ORDERS_MAX])
+        linked_ids = ",".join(self.cases[:_TASK_LINKED_ORDERS_MAX])
         return msgspec.structs.replace(self, path=f"/people?registrations={linked_ids}")
 
     def is_near_deadline(self, now_ms: int) -> bool:
-        return 0 < self.deadline_ms - now_ms <= limits.TASK_REMINDER_MS
+        return 0 < self.deadline_ms - now_ms <= _TASK_REMINDER_MS
 
     def is_visible(self, key: ApiKey) -> bool:
         return key.can_access_event(self.event) or self.kind.spec.visible_to_all

@@ -8,15 +8,21 @@ state between calls.
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from typing import Final
 from zoneinfo import ZoneInfo
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.features.tasks.kinds import Notify, Task
 from veltrix.features.tasks.task_list import TaskListing
 from veltrix.ports.queries import EventView
+
+_TASK_BATCH_MS: Final = 300_000  # between two notifications of an organization
+_TASK_GROWTH_MS: Final = 3_600_000  # before further cases of an open task are notified
+_TASK_FIRST_REPEAT_MS: Final = 7 * 86_400_000  # before a task that is still open is notified again
+_TASK_REPEAT_MS: Final = 30 * 86_400_000  # between its further notifications
+_SUMMARY_HOUR: Final = 7
 
 
 class LastNotification(msgspec.Struct):
@@ -59,7 +65,7 @@ class NotificationState(msgspec.Struct):
             for task_id, last in self.tasks.items()
             if task_id in tasks or last.event in listing.outdated_events or not listing.has_all_events
         }
-        if now_ms < self.tasks_ms + limits.TASK_BATCH_MS:
+        if now_ms < self.tasks_ms + _TASK_BATCH_MS:
             return []
         due_tasks = [
             task for task in tasks.values() if _is_notification_due(task, self.tasks.get(task.id), now_ms)
@@ -115,11 +121,11 @@ def _is_notification_due(task: Task, last: LastNotification | None, now_ms: int)
         return True
     if last.cases.issuperset(task.cases):
         can_wait = last.is_repeat or task.deadline_ms > now_ms  # a deadline has its own reminder
-        return now_ms - last.at_ms >= (limits.TASK_REPEAT_MS if can_wait else limits.TASK_FIRST_REPEAT_MS)
-    return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + limits.TASK_GROWTH_MS
+        return now_ms - last.at_ms >= (_TASK_REPEAT_MS if can_wait else _TASK_FIRST_REPEAT_MS)
+    return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + _TASK_GROWTH_MS
 
 
 def _next_morning_ms(after_ms: int, zone: str) -> float:
     after = datetime.fromtimestamp(after_ms / 1000, ZoneInfo(zone))
-    morning = after.replace(hour=limits.SUMMARY_HOUR, minute=0, second=0, microsecond=0)
+    morning = after.replace(hour=_SUMMARY_HOUR, minute=0, second=0, microsecond=0)
     return (morning if morning > after else morning + timedelta(days=1)).timestamp() * 1000

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 from copy import deepcopy
+from typing import Final
 
 import msgspec
 
@@ -30,6 +31,11 @@ from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+
+_TASK_ORGANIZERS_MAX: Final = 100_000  # reviewed after a start; others after their next fact
+TASK_POLL_S: Final = 10.0
+_TASK_IDLE_MS: Final = 120_000  # between reviews without facts; also the lease of a review
+_TASK_PAUSE_FACTOR: Final = 50  # the pause after a review, as a multiple of its duration
 
 
 class _ReviewState(msgspec.Struct):
@@ -57,10 +63,10 @@ class TaskNotifier:
         pending = self._tasks.changed_organizers
         has_started = False
         while True:
-            await asyncio.sleep(limits.TASK_POLL_S)
+            await asyncio.sleep(TASK_POLL_S)
             try:
                 if not has_started:
-                    pending.update(await self._queries.organizers(limits.TASK_ORGANIZERS_MAX))
+                    pending.update(await self._queries.organizers(_TASK_ORGANIZERS_MAX))
                     has_started = True
                 due = {organizer for organizer, due_ms in self._due_ms.items() if self._is_due(due_ms)}
                 for organizer in sorted(pending | due):
@@ -88,15 +94,15 @@ class TaskNotifier:
             await self._reviews.add(record)
         if not self._is_due(record.value.earliest_ms):
             return None
-        self._due_ms[organizer] = now_ms + limits.TASK_IDLE_MS
+        self._due_ms[organizer] = now_ms + _TASK_IDLE_MS
         return record if is_periodic else await self._lease(record)
 
     async def _lease(self, record: Record[_ReviewState]) -> Record[_ReviewState] | None:
-        """Block other processes' reviews for `TASK_IDLE_MS`.
+        """Block other processes' reviews for `_TASK_IDLE_MS`.
 
         Return None if the record was changed concurrently.
         """
-        record.value.earliest_ms = self._clock.now_ms() + limits.TASK_IDLE_MS
+        record.value.earliest_ms = self._clock.now_ms() + _TASK_IDLE_MS
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
     async def _review(self, record: Record[_ReviewState]) -> None:
@@ -124,9 +130,9 @@ class TaskNotifier:
             await self._announcer.announce(organizer, review.unsent, listing)
             record, review.unsent = stored, None
         # Pause in proportion to the review's duration, to limit the load from large organizations.
-        pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * limits.TASK_PAUSE_FACTOR)
+        pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * _TASK_PAUSE_FACTOR)
         earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
-        idle_ms = 0 if listing.outdated_events else limits.TASK_IDLE_MS
+        idle_ms = 0 if listing.outdated_events else _TASK_IDLE_MS
         self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
         # Write only to save a changed state, or to release the lease that this review took.
         if review.heard != previous_state or review.earliest_ms > now_ms:

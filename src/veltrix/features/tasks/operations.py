@@ -37,6 +37,10 @@ from veltrix.ports.event_query import EventOrder
 from veltrix.ports.paging import hash_key_pages, rows_of
 from veltrix.ports.registration import Ports
 
+SEARCH_ALL_S: Final = 2.0  # the time budget of a search across events
+_SEARCH_ALL_EVENTS: Final = 20  # events in the response to that search
+_SEARCH_ALL_ORDERS: Final = 5  # orders per event in that response
+
 _EVENT_PARAM: Final = QueryParam("event", "Leave out the tasks of other events", {"type": "string"})
 _SEARCH_PARAM: Final = QueryParam(
     "q",
@@ -153,9 +157,9 @@ class TaskOperations:
         if not search_words(text):
             return result
         events = await self._remaining_events(key, cursor or "")
-        found = await self.people.texts.search(key.organizer, events, text, limits.SEARCH_ALL_S)
+        found = await self.people.texts.search(key.organizer, events, text, SEARCH_ALL_S)
         inviting_events = await self.invitations.inviting_events(key.organizer)
-        deadline_s = monotonic_s() + limits.SEARCH_ALL_S
+        deadline_s = monotonic_s() + SEARCH_ALL_S
         sort_keys: dict[str, str] = {}
         for event_id in events:
             ids, is_complete = found.get(event_id, ([], False))
@@ -164,13 +168,13 @@ class TaskOperations:
                 continue
             event = view.event
             sort_keys[event_id] = f"{event.spec.planned_start} {event_id}"
-            is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
+            is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= _SEARCH_ALL_EVENTS
             # The limits do not apply to the first event, so that the search always advances.
             if not is_complete or (is_limit_reached and event_id != events[0]):
                 result.next_cursor = encode_cursor("search", key.organizer, sort_keys[event_id])
                 break
             invited = await self._matching_invitations(event, text) if event_id in inviting_events else []
-            if (orders := await self._orders(ids[: limits.SEARCH_ALL_ORDERS])) or invited:
+            if (orders := await self._orders(ids[:_SEARCH_ALL_ORDERS])) or invited:
                 label = event_label(event.spec, self._formatter(request))
                 is_cancelled = event.status is EventStatus.CANCELLED
                 result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited, is_cancelled))
@@ -207,7 +211,7 @@ class TaskOperations:
                 guests = guests or await self.people.guest_list(event.id)
                 if (answer := answer_of(invitation, guests)) is not InvitationAnswer.YES:
                     matches.append(FoundInvitation(invitation.name, invitation.email, answer))
-                    if len(matches) == limits.SEARCH_ALL_ORDERS:
+                    if len(matches) == _SEARCH_ALL_ORDERS:
                         return matches
         return matches
 

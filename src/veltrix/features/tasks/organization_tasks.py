@@ -14,7 +14,6 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.events.times import known_or
@@ -56,6 +55,8 @@ from veltrix.ports.event_query import UPCOMING, EventOrder, EventQuery
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import NotificationPorts, Ports
+
+_BEACON_RELAY_TASK_MS: Final = 30_000  # after closing, waiting for a relay becomes a task
 
 _STALLED_PAGES: Final = {
     WorkKind.PAYMENT: "/payments/online",
@@ -286,7 +287,7 @@ class OrganizationTaskFinder:
             yield Task(TaskKind.BEACON_OVERDUE, event.id)
         needs_beacon = spec.draw and spec.draw.beacon and (not event.draw or event.draw.awaited_round)
         waited_ms = now_ms - event.draw.closed_ms if event.draw and event.draw.awaits_relay else 0
-        has_relay = self.settings.current.has_beacon_relays and waited_ms < limits.BEACON_RELAY_TASK_MS
+        has_relay = self.settings.current.has_beacon_relays and waited_ms < _BEACON_RELAY_TASK_MS
         if needs_beacon and event.has_pending_draw and not has_relay:
             yield Task(TaskKind.NO_RELAYS, event.id)
 

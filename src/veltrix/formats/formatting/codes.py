@@ -10,6 +10,9 @@ from veltrix.domain import limits
 from veltrix.formats.formatting.pasted_text import Labels, plain_text, unwrapped
 from veltrix.formats.formatting.sanitizing import code_variants, fold_case
 
+_CODE_SPLIT_MAX_CHARS: Final = 24
+"""In an entered access code up to this length, a missing separator is tried at every position."""
+
 _LABELS: Final = Labels(
     r"\w*code \w*kod c[oó]digo codice coupon voucher gutschein promo(?:tion(?:nel|al)?)? discount access "
     r"rabatt sconto descuento r[ée]duction acc[èe]s your use dein ihr votre ton de d "
@@ -59,7 +62,7 @@ def loose_spellings(text: str) -> Iterator[str]:
         for separator in ("", "-", " ", "_", "."):
             yield separator.join(parts)
             yield separator.join(run for part in parts for run in _LETTERS_OR_DIGITS.findall(part) or [part])
-        if len(joined) <= limits.CODE_SPLIT_MAX_CHARS:
+        if len(joined) <= _CODE_SPLIT_MAX_CHARS:
             for position in range(1, len(joined)):
                 yield from (joined[:position] + separator + joined[position:] for separator in "- _")
 

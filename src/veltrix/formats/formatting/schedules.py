@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from datetime import date
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
-from veltrix.domain import limits
 from veltrix.domain.events.event import Day, EventSpec
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.texts import texts
+
+_TICKET_DAYS_LISTED_MAX: Final = 16  # dates that fit on a printed ticket
 
 
 class DayTile(NamedTuple):
@@ -86,7 +87,7 @@ def list_days(spec: EventSpec, fmt: Formatter) -> str:
     scheduled, zone = spec.scheduled_days(), spec.time_zone
     if schedule is None:
         return ""
-    if len(scheduled) > limits.TICKET_DAYS_LISTED_MAX:
+    if len(scheduled) > _TICKET_DAYS_LISTED_MAX:
         return schedule.summary
     dates = (
         fmt.day(day.planned_start, zone, short=True)

@@ -9,12 +9,13 @@ from functools import cache
 from textwrap import shorten
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.formats.manual.pages import Section, all_pages
 from veltrix.formats.manual.synonyms import SYNONYMS
 
 _EXCERPT_CHARS: Final = 160
 _EXCERPT_LEAD_CHARS: Final = 40
+_MANUAL_SEARCH_WORDS_MAX: Final = 8
+_MANUAL_SEARCH_HITS_MAX: Final = 12
 _ENDING: Final = re.compile(r"(?<=\w{3})(?:ings?|ie[sd]|e[sd]?|y|(?<!s)s)\b")
 _REFERENCE_PAGE: Final = re.compile(
     r"\b(?:reference|configuration|metrics|logs|runbooks|operations|problems|kinds|new)\.md"
@@ -42,7 +43,7 @@ class _Entry:
 
 
 def words_of(query: str) -> list[str]:
-    return re.findall(r"\w+", query.lower())[: limits.MANUAL_SEARCH_WORDS_MAX]
+    return re.findall(r"\w+", query.lower())[:_MANUAL_SEARCH_WORDS_MAX]
 
 
 def search(words: Sequence[str]) -> list[Hit]:
@@ -72,7 +73,7 @@ def search(words: Sequence[str]) -> list[Hit]:
     matches = matches or [entry for entry, count in counts if 2 * count >= len(terms)]
     return [
         Hit(entry.title, f"{entry.page}#{entry.section.anchor}", _excerpt(entry.section.text, terms[0]))
-        for entry in sorted(matches, key=rank)[: limits.MANUAL_SEARCH_HITS_MAX]
+        for entry in sorted(matches, key=rank)[:_MANUAL_SEARCH_HITS_MAX]
     ]
 
 

@@ -19,6 +19,8 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from veltrix.domain import limits
 from veltrix.formats.wallets.pass_content import InvalidWalletCredentials, WalletPassContent
 
+GOOGLE_TOKEN_MAX_CHARS: Final = 1_800  # longer ones may not fit the address bar
+
 SAVE_URL: Final = "https://pay.google.com/gp/v/save/"
 _TRUNCATION_LENGTHS: Final = (80, 40, 20)
 _HEADER: Final = {"alg": "RS256", "typ": "JWT"}
@@ -56,7 +58,7 @@ class GooglePasses:
         token = self._sign_token(self._payload(content), now_s)
         content = content._replace(venue="", colour="")
         for max_chars in (limits.TEXT_MAX_CHARS, *_TRUNCATION_LENGTHS):
-            if len(token) <= limits.GOOGLE_TOKEN_MAX_CHARS:
+            if len(token) <= GOOGLE_TOKEN_MAX_CHARS:
                 break
             token = self._sign_token(self._payload(_truncate_texts(content, max_chars)), now_s)
         return SAVE_URL + token

@@ -8,9 +8,12 @@ failing partition among several does not, because that would take all processes 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.ports.system import Clock
+
+APPENDS_FAIL_S: Final = 10.0  # longer than Kafka needs to replace a leader
+APPENDS_RETRY_S: Final = 15.0
 
 
 @dataclass(slots=True)
@@ -33,15 +36,15 @@ class AppendHealth:
 
     @property
     def can_append(self) -> bool:
-        """Whether appends work. It turns False after they have failed for `limits.APPENDS_FAIL_S`."""
+        """Whether appends work. It turns False after they have failed for `APPENDS_FAIL_S`."""
         if self._is_unready:
             return False
         now_s = self.clock.monotonic_s()
         since_s = self._check_failing_since_s
         return (
             since_s is None
-            or now_s - since_s < limits.APPENDS_FAIL_S
-            or now_s - self._last_success_s < limits.APPENDS_FAIL_S
+            or now_s - since_s < APPENDS_FAIL_S
+            or now_s - self._last_success_s < APPENDS_FAIL_S
         )
 
     def record_success(self, partition: int) -> bool:
@@ -54,17 +57,15 @@ class AppendHealth:
         """Record a failed append. Returns whether it is the partition's first failure since its last
         success."""
         now_s = self.clock.monotonic_s()
-        if self._appends_failing_since_s is None or now_s - self._last_failure_s > limits.APPENDS_RETRY_S:
+        if self._appends_failing_since_s is None or now_s - self._last_failure_s > APPENDS_RETRY_S:
             self._appends_failing_since_s = now_s
         self._last_failure_s, self.error = now_s, error
         is_first = partition not in self._failed_at_s
         self._failed_at_s[partition] = now_s
         # One partition may fail alone. Its events get 503, and all others must stay reachable.
-        failing_partitions = sum(
-            now_s - at_s <= limits.APPENDS_RETRY_S for at_s in self._failed_at_s.values()
-        )
+        failing_partitions = sum(now_s - at_s <= APPENDS_RETRY_S for at_s in self._failed_at_s.values())
         if failing_partitions >= min(2, self.partitions) and (
-            self._recovery_unconfirmed or now_s - self._appends_failing_since_s >= limits.APPENDS_FAIL_S
+            self._recovery_unconfirmed or now_s - self._appends_failing_since_s >= APPENDS_FAIL_S
         ):
             self._is_unready = True
         return is_first
@@ -84,5 +85,5 @@ class AppendHealth:
             )
             return
         self._check_failing_since_s = None
-        if self._is_unready and now_s - self._last_failure_s >= limits.APPENDS_RETRY_S:
+        if self._is_unready and now_s - self._last_failure_s >= APPENDS_RETRY_S:
             self._is_unready, self._recovery_unconfirmed = False, True

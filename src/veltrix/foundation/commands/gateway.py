@@ -54,6 +54,8 @@ _RETRY_AFTER_HALT_S: Final = 30
 _RETRY_AFTER_MAX_S: Final = 30
 _RETRY_AFTER_UPGRADE_S: Final = 60
 _ADOPTION_POLL_S: Final = 0.1
+_UNKNOWN_APPEND_WAIT_S: Final = 0.5  # for a reply that shows that a timed-out append has succeeded
+RULES_ADOPTION_WAIT_S: Final = 5.0  # enough for a new partition, but not for an upgrade
 _NO_WAITERS: Final[DeadlineGroup] = {}
 """A placeholder for a request that does not wait. It stays empty."""
 _REPEATED_COMMAND_OUTCOMES: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
@@ -237,7 +239,7 @@ class CommandGateway:
 
     async def require_rules(self, partition: int, version: int) -> None:
         """Raise `Problem` upgrade_in_progress unless the partition adopts this version within seconds."""
-        deadline_s = self._clock.monotonic_s() + limits.RULES_ADOPTION_WAIT_S
+        deadline_s = self._clock.monotonic_s() + RULES_ADOPTION_WAIT_S
         while not await self.has_rules(partition, version):
             if self._clock.monotonic_s() >= deadline_s:
                 raise Problem("upgrade_in_progress").retry_after(_RETRY_AFTER_UPGRADE_S)
@@ -497,7 +499,7 @@ async def _offset_of_reply(problem: Problem, reply_future: ReplyFuture | None) -
     """
     if reply_future is None or problem.code != "outcome_unknown":
         raise problem
-    await asyncio.wait([reply_future], timeout=limits.UNKNOWN_APPEND_WAIT_S)
+    await asyncio.wait([reply_future], timeout=_UNKNOWN_APPEND_WAIT_S)
     reply = reply_future.result() if reply_future.done() else None
     if reply is None:
         raise problem

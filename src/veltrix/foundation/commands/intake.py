@@ -3,7 +3,7 @@
 If 5,000 registrations all started in one iteration of the asyncio event loop (a step), the process would
 answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
 
-Priorities apply only to requests that have waited less than `limits.INTAKE_WAIT_MAX_S`. Overdue requests
+Priorities apply only to requests that have waited less than `INTAKE_WAIT_MAX_S`. Overdue requests
 start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step.
 """
 
@@ -17,8 +17,6 @@ from dataclasses import dataclass
 from enum import IntEnum, auto
 from operator import itemgetter
 from typing import Final
-
-from veltrix.domain import limits
 
 _STARTS_PER_STEP: Final = 50  # starting this many registrations takes about 15 ms
 _REDUCED_STARTS_PER_STEP: Final = 5
@@ -37,6 +35,7 @@ OVERDUE_PER_STEP: Final = 100
 """Bounds the length of a step, because running requests need several steps for each database query."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
+INTAKE_WAIT_MAX_S: Final = 10.0  # then a queued request starts, whatever its priority
 
 
 class Stage(IntEnum):
@@ -78,7 +77,7 @@ class _Queue:
         self,
         per_step: Callable[[], int],
         yields_to: Sequence[_Queue] = (),
-        wait_max_s: float = limits.INTAKE_WAIT_MAX_S,
+        wait_max_s: float = INTAKE_WAIT_MAX_S,
     ) -> None:
         self.arrived = 0
         self.departed = 0
@@ -167,7 +166,7 @@ class Intake:
 
     def __init__(self) -> None:
         self.other_requests = 0  # running requests other than registrations; the HTTP server counts them
-        half_s = limits.INTAKE_WAIT_MAX_S / 2  # a registration waits twice
+        half_s = INTAKE_WAIT_MAX_S / 2  # a registration waits twice
         self._parse_queue = _Queue(lambda: _PARSES_PER_START * self._starts_per_step(), wait_max_s=half_s)
         results, others = _Queue(lambda: _OTHER_REQUESTS_PER_STEP), _Queue(lambda: _OTHER_REQUESTS_PER_STEP)
         self._start_queue = _Queue(self._starts_per_step, yields_to=[results], wait_max_s=half_s)

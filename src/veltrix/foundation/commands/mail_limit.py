@@ -61,6 +61,8 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+
+_MAIL_UNDECIDED_COUNTED_MS: Final = 600_000  # how long a command without a decision counts as a mail
 _GLOBAL_OWNER: Final = "-"  # no organizer has this name
 """Every record needs an organizer, but a mailbox's count spans all organizers."""
 _MAX_UPDATE_ATTEMPTS: Final = 10
@@ -369,7 +371,7 @@ class MailLimit:
             return True
         decided = await self._ports.queries.decision(request.id)
         if decided is None:
-            return now_ms < request.at_ms + limits.MAIL_UNDECIDED_COUNTED_MS
+            return now_ms < request.at_ms + _MAIL_UNDECIDED_COUNTED_MS
         decision, _ = decided
         if decision.outcome is not Outcome.ACCEPTED:
             return False

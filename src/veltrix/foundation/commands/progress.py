@@ -37,6 +37,7 @@ _RAMP_UP_DECISIONS: Final = 500
 """After this many decisions, the ramp-up is over and the rate counts as steady."""
 _STEADY_MIN_S: Final = 1.0
 """A rush must be steady for this long before its rate is used to estimate the next rush."""
+ESTIMATED_WAIT_MAX_S: Final = 3_600.0
 
 
 class _Sample(NamedTuple):
@@ -142,7 +143,7 @@ class PartitionProgress:
         if self.rate_per_s <= 0:
             return None
         wait_s = (ahead + 1) / self.rate_per_s + self._ramp_up_left_s
-        return round(wait_s, 1) if wait_s <= limits.ESTIMATED_WAIT_MAX_S else None
+        return round(wait_s, 1) if wait_s <= ESTIMATED_WAIT_MAX_S else None
 
     @property
     def stuck(self) -> bool:

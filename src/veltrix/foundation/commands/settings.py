@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.draws.protocol import QUICKNET
@@ -13,6 +14,8 @@ from veltrix.foundation.web.rate_limits import BucketStore
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.wallets import PassObjects, PassPushes
+
+_STREAM_COALESCE_S: Final = 0.2  # changes within this time are sent as one update
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +55,7 @@ class Settings:
     """The store of rate limit buckets, if several processes share one."""
     stream_clients_max: int = limits.STREAM_CLIENTS_MAX
     stream_heartbeat_s: float = limits.STREAM_HEARTBEAT_S
-    stream_coalesce_s: float = limits.STREAM_COALESCE_S
+    stream_coalesce_s: float = _STREAM_COALESCE_S
     import_max_bytes: int = limits.IMPORT_MAX_BYTES
     answer_files_max_bytes: int = limits.ANSWER_FILES_DEFAULT_BYTES
     import_max_rows: int = limits.IMPORT_MAX_ROWS

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
+
+JOB_POLL_S: Final = 1.0  # between a process's queries for the due times of all its workers
+WORK_SLEEP_MAX_S: Final = 60.0  # then a worker looks for due records even if nothing has woken it
 
 
 class DueTimes:
@@ -26,7 +29,7 @@ class DueTimes:
         self._sleepers[wake] = kind
         try:
             with suppress(TimeoutError):
-                async with asyncio.timeout(limits.WORK_SLEEP_MAX_S):
+                async with asyncio.timeout(WORK_SLEEP_MAX_S):
                     await wake.wait()
         finally:
             del self._sleepers[wake]
@@ -34,7 +37,7 @@ class DueTimes:
     async def run(self) -> None:
         """Wake workers until cancelled."""
         while True:
-            await asyncio.sleep(limits.JOB_POLL_S)
+            await asyncio.sleep(JOB_POLL_S)
             await self._wake_due_workers()
 
     async def _wake_due_workers(self) -> None:

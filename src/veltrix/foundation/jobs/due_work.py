@@ -30,6 +30,10 @@ from veltrix.ports.errors import OutcomeUnknown, PortError, Unavailable
 from veltrix.ports.system import Clock, Entropy
 
 _log = get_logger("registration")
+
+_WORK_GATHER_S: Final = 0.1  # while all workers are busy, those that finish within this time claim together
+_RETRY_OFFER_EVERY: Final = 8  # failures of stalled work between two offers to other processes
+_RETRY_OFFERS_MAX: Final = 100  # open offers of one process
 _T = TypeVar("_T")
 _Step = Callable[[Record[_T]], Awaitable[Record[_T] | None]]
 _DOUBLINGS_MAX: Final = 16
@@ -145,9 +149,9 @@ class Retries:
         pause_s: float = min(limits.RETRY_MIN_S * 2.0 ** min(failures - 1, _DOUBLINGS_MAX), longest_s)
         jitter = 1 - self._entropy.token(1)[0] / 512  # a random byte gives a factor between 0.5 and 1
         retry_ms = self.clock.now_ms() + round(pause_s * jitter * 1000)
-        if is_outage(error) and failures % limits.RETRY_OFFER_EVERY == 0:
+        if is_outage(error) and failures % _RETRY_OFFER_EVERY == 0:
             stalled_since_ms = await self._stalls.since_ms(kind, work)
-            if stalled_since_ms is not None and len(self._offer_ends_ms) < limits.RETRY_OFFERS_MAX:
+            if stalled_since_ms is not None and len(self._offer_ends_ms) < _RETRY_OFFERS_MAX:
                 self._offer_ends_ms[_Offer(work.organizer, work.id, stalled_since_ms)] = retry_ms
                 return stalled_since_ms
         return retry_ms
@@ -259,7 +263,7 @@ class DueWork(Generic[_T]):
             if _key(record) not in running:
                 self._start(record)
         if len(due) == free_slots:
-            await asyncio.sleep(limits.WORK_GATHER_S)
+            await asyncio.sleep(_WORK_GATHER_S)
         return 0
 
     def _start(self, record: Record[_T]) -> None:

@@ -27,6 +27,8 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+
+_REACTION_DELAY_S: Final = 0.1  # facts that arrive within this time are handled together
 _Subject = TypeVar("_Subject", bound=Hashable)
 _NO_ORGANIZER: Final = ""
 
@@ -109,7 +111,7 @@ class Reaction(FactReader[_Subject]):
         store: ReactionStore,
         subject_of: Callable[[NumberedFact], _Subject | None],
         react: Callable[[str, _Subject], Awaitable[None]],
-        delay_s: float = limits.REACTION_DELAY_S,
+        delay_s: float = _REACTION_DELAY_S,
     ) -> None:
         ports = store.ports
         super().__init__(

@@ -51,6 +51,15 @@ from veltrix.ports.system import Clock, Entropy
 
 _log = get_logger("registration")
 
+_JOBS_AT_ONCE: Final = 2
+_JOB_TIME_SLICE_S: Final = 20.0  # after that, the next organizer has a turn
+_JOB_CLOSE_S: Final = 2.0  # how long a stopping process waits for its running steps
+_JOB_TURNS_MAX: Final = 500  # organizers whose turns a process remembers
+JOB_CRASHES_MAX: Final = 3  # process crashes during one step before the job backs off
+_JOB_REQUESTS_AT_ONCE: Final = 256
+_JOB_REQUESTS_UNDER_LOAD: Final = 4  # while people register
+_DOCUMENTS_EXPIRE_S: Final = 60.0
+
 JOB_ID_PREFIX: Final = "job_"
 KIND: Final = "job"
 _POLL_S: Final = 0.05
@@ -244,7 +253,7 @@ class JobRunner:
         self._wake = asyncio.Event()
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._claimed: dict[str, Record[Job]] = {}
-        self._served: deque[str] = deque(maxlen=limits.JOB_TURNS_MAX)
+        self._served: deque[str] = deque(maxlen=_JOB_TURNS_MAX)
         """The organizers who have had their turn in this round."""
         self._last_expiry_s = 0.0
         self._closing = False
@@ -400,7 +409,7 @@ class JobRunner:
         """
         self._closing = True
         if self._tasks:
-            await asyncio.wait(self._tasks.values(), timeout=limits.JOB_CLOSE_S)
+            await asyncio.wait(self._tasks.values(), timeout=_JOB_CLOSE_S)
         tasks = list(self._tasks.values())
         for task in tasks:
             task.cancel()
@@ -438,11 +447,11 @@ class JobRunner:
     def max_concurrent_requests(self) -> int:
         """How many requests a job may send concurrently: fewer while other requests are open."""
         idle = self._gateway.waiting_requests <= self.open_requests
-        return limits.JOB_REQUESTS_AT_ONCE if idle else limits.JOB_REQUESTS_UNDER_LOAD
+        return _JOB_REQUESTS_AT_ONCE if idle else _JOB_REQUESTS_UNDER_LOAD
 
     async def _claim_due(self) -> None:
         """Claim due jobs, by organizer in turn, up to this process's limit of concurrent jobs."""
-        if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
+        if self._closing or len(self._tasks) >= _JOBS_AT_ONCE:
             return
         async for record in self._due_in_turn():
             if record.value.kind not in self.kinds:
@@ -464,7 +473,7 @@ class JobRunner:
         due = list(await self._retries.due(self.records, now_ms, _DUE_BATCH))
         may_hide_others = len(due) == _DUE_BATCH
         for _ in range(len(due)):
-            if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
+            if self._closing or len(self._tasks) >= _JOBS_AT_ONCE:
                 return
             waiting = [record for record in due if record.document.organizer not in self._served]
             if may_hide_others and not waiting:
@@ -484,7 +493,7 @@ class JobRunner:
         """
         job = record.value
         event = record.document.event
-        if job.attempts > limits.JOB_CRASHES_MAX:
+        if job.attempts > JOB_CRASHES_MAX:
             raise Problem(INTERNAL)
         if job.problem and event and self._gateway.progress[partition_of(event)].stuck:
             raise Problem("overloaded")
@@ -493,7 +502,7 @@ class JobRunner:
         """Run steps until the job ends, has to wait, or has used up its time slice."""
         claim = record.value.claim
         now_s = self._clock.monotonic_s
-        until_s = now_s() + limits.JOB_TIME_SLICE_S
+        until_s = now_s() + _JOB_TIME_SLICE_S
         throttle = self.create_throttle()
         next_record: Record[Job] | None = record
         self._claimed[claim] = record
@@ -633,7 +642,7 @@ class JobRunner:
     async def _delete_expired(self) -> None:
         """Periodically delete the expired documents of all kinds, not only jobs."""
         clock = self._clock
-        if clock.monotonic_s() < self._last_expiry_s + limits.DOCUMENTS_EXPIRE_S:
+        if clock.monotonic_s() < self._last_expiry_s + _DOCUMENTS_EXPIRE_S:
             return
         self._last_expiry_s = clock.monotonic_s()
         expired = _EXPIRY_BATCH

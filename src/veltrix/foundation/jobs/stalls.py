@@ -19,6 +19,9 @@ from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.system import Clock, Entropy
 
+_STALL_KEPT_S: Final = 30 * 24 * 3_600  # after the last failure; longer than a server is down
+_STALLS_READ_MAX: Final = 100  # of one kind
+
 OVERDUE: Final = "overdue"
 """The `problem` of work that is due but has not been attempted."""
 
@@ -136,7 +139,7 @@ class Stalls:
             due_ms=min(work.due_ms or now_ms, now_ms)
             if previous_record is None
             else previous_record.document.due_ms,
-            expires_ms=now_ms + limits.STALL_KEPT_S * 1000,
+            expires_ms=now_ms + _STALL_KEPT_S * 1000,
         )
         return failures.count
 
@@ -156,7 +159,7 @@ class Stalls:
         ages_s = dict.fromkeys(WorkKind, 0.0)
         for kind, store in await self._kinds_due_by(now_ms):
             stalls = await self._list_overdue(kind, now_ms, limit=1)
-            for failures in await store.due(now_ms, limits.STALLS_READ_MAX):
+            for failures in await store.due(now_ms, _STALLS_READ_MAX):
                 if stall := await self._stall_if_still_failing(kind, failures):
                     stalls.append(stall)
                     break
@@ -167,16 +170,16 @@ class Stalls:
     async def of_organizer(self, organizer: str) -> list[Stall]:
         """Return the organizer's work that has been overdue or failing for `STALLED_AFTER_S`, oldest first.
 
-        At most `STALLS_READ_MAX` items of each kind are read. For overdue work, all organizers share that
+        At most `_STALLS_READ_MAX` items of each kind are read. For overdue work, all organizers share that
         limit.
         """
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str], Stall]()
         for kind, store in await self._kinds_due_by(before_ms):
-            for overdue in await self._list_overdue(kind, before_ms, limits.STALLS_READ_MAX):
+            for overdue in await self._list_overdue(kind, before_ms, _STALLS_READ_MAX):
                 if overdue.organizer == organizer:
                     stalls[DOCUMENT_KINDS[kind], overdue.id] = overdue
-            for failures in await store.page(organizer, limits.STALLS_READ_MAX):
+            for failures in await store.page(organizer, _STALLS_READ_MAX):
                 if failures.document.due_ms <= before_ms and (
                     stall := await self._stall_if_still_failing(kind, failures)
                 ):
@@ -184,13 +187,13 @@ class Stalls:
         return sorted(stalls.values(), key=lambda stall: (stall.since_ms, stall.id))
 
     async def of_all_organizers(self) -> list[Stall]:
-        """Return the stalled work of all organizers: the oldest `STALLS_READ_MAX` items of each kind."""
+        """Return the stalled work of all organizers: the oldest `_STALLS_READ_MAX` items of each kind."""
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str, str], Stall]()
         for kind, store in await self._kinds_due_by(before_ms):
-            for overdue in await self._list_overdue(kind, before_ms, limits.STALLS_READ_MAX):
+            for overdue in await self._list_overdue(kind, before_ms, _STALLS_READ_MAX):
                 stalls[DOCUMENT_KINDS[kind], overdue.organizer, overdue.id] = overdue
-            for failures in await store.due(before_ms, limits.STALLS_READ_MAX):
+            for failures in await store.due(before_ms, _STALLS_READ_MAX):
                 if stall := await self._stall_if_still_failing(kind, failures):
                     stalls[DOCUMENT_KINDS[kind], stall.organizer, stall.id] = stall
         return sorted(stalls.values(), key=lambda stall: (stall.since_ms, stall.id))
@@ -221,7 +224,7 @@ class Stalls:
             return []
         due = await self._documents.due(DOCUMENT_KINDS[kind], before_ms, limit)
         if due and kind is WorkKind.PAYMENT:  # a record whose refund is failing counts as a refund only
-            failures = await self._failures[WorkKind.REFUND].due(before_ms, limits.STALLS_READ_MAX)
+            failures = await self._failures[WorkKind.REFUND].due(before_ms, _STALLS_READ_MAX)
             if refunds := {(record.document.organizer, record.id) for record in failures}:
                 due = await self._documents.due(DOCUMENT_KINDS[kind], before_ms, limit + len(refunds))
                 due = [work for work in due if (work.organizer, work.id) not in refunds][:limit]

@@ -28,6 +28,8 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.documents import FILE_PART
 from veltrix.ports.registration import Ports
 
+_ANSWER_FILE_PART_BYTES: Final = 128 * 1024  # a file counts as at least one part, which bounds their number
+
 KIND: Final = "answer_file"
 _USAGE_ID: Final = "all"
 _log = get_logger("registration")
@@ -88,7 +90,7 @@ class AnswerFileStore:
         """Store an upload, unless it is stored already. Raises `Problem` uploads_full."""
         answer = stored_answer(token)
         now_ms = self._ports.clock.now_ms()
-        part_bytes = limits.ANSWER_FILE_PART_BYTES
+        part_bytes = _ANSWER_FILE_PART_BYTES
         file = file_id(answer)
         size = max(len(content), part_bytes)
 

@@ -35,6 +35,9 @@ if TYPE_CHECKING:  # only needed for annotations
     from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+
+_AUDIT_DELAY_S: Final = 0.5
+AUDIT_WAITING_MAX: Final = 20_000  # changes that wait to be stored; more are lost
 _Value = TypeVar("_Value")
 
 KIND: Final = "audit"
@@ -151,7 +154,7 @@ class AuditLog:
         decision: DecisionRef | Place | None = None,
     ) -> None:
         """Record a change."""
-        if len(self._pending) >= limits.AUDIT_WAITING_MAX:
+        if len(self._pending) >= AUDIT_WAITING_MAX:
             self._pending.popleft()
             self._dropped_count += 1
         now_ms = self._ports.clock.now_ms()
@@ -183,7 +186,7 @@ class AuditLog:
         while True:
             await self._wake.wait()
             self._wake.clear()
-            await asyncio.sleep(limits.AUDIT_DELAY_S)
+            await asyncio.sleep(_AUDIT_DELAY_S)
             try:
                 await self.flush()
             except PortError as error:

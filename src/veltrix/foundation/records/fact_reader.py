@@ -16,7 +16,7 @@ from abc import ABC, abstractmethod
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from itertools import islice
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
@@ -26,6 +26,13 @@ from veltrix.ports.journal import Cursor
 from veltrix.ports.ledger import PartitionHead
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+
+READER_STANDBY_S: Final = 2.5  # how much longer facts wait in a process that leaves the work to another one
+READER_TAKEOVER_S: Final = 1.5  # a writer is replaced if facts wait so long and its cursor does not move
+_READER_POLL_S: Final = 0.05  # while a request waits for the writer
+READER_BUFFERED_FACTS_MAX: Final = 10_000  # relevant facts in memory; older ones are read from the ledger
+_READER_SKIPPED_FACTS_MAX: Final = 2_000  # irrelevant facts after which the cursor is saved
+REACTION_CURSOR_S: Final = 20.0  # a cursor that is behind the ledger for so long is moved
 
 _Subject = TypeVar("_Subject", bound=Hashable)
 
@@ -110,11 +117,11 @@ class FactReader(ABC, Generic[_Subject]):
         self._clock = clock
         self._subject_of = subject_of
         self._delay_s = delay_s
-        self._takeover_s = limits.READER_TAKEOVER_S
+        self._takeover_s = READER_TAKEOVER_S
         """How long `catch_up` leaves the facts to another process."""
         self._failure_log = failure_log
         self._buffers = [_FactBuffer() for _ in range(partitions)]
-        self._buffered_facts_max = limits.READER_BUFFERED_FACTS_MAX // partitions
+        self._buffered_facts_max = READER_BUFFERED_FACTS_MAX // partitions
         self._due_since_s = dict.fromkeys(range(partitions), clock.monotonic_s())
         """The partitions that the background task has to look at, and since when."""
         self._current_due_since_s: float | None = None
@@ -178,7 +185,7 @@ class FactReader(ABC, Generic[_Subject]):
                 )
             ]
             if behind:
-                await asyncio.sleep(limits.READER_POLL_S)
+                await asyncio.sleep(_READER_POLL_S)
 
     def apply_fact(self, fact: NumberedFact) -> None:
         """Remember a published fact, so that it need not be read from the ledger."""
@@ -195,7 +202,7 @@ class FactReader(ABC, Generic[_Subject]):
             if len(buffer.facts) > self._buffered_facts_max:
                 buffer.drop_oldest()
             self._schedule(fact.partition)
-        elif not fact.seq % limits.READER_SKIPPED_FACTS_MAX:
+        elif not fact.seq % _READER_SKIPPED_FACTS_MAX:
             # Occasionally move the cursor past irrelevant facts too, so that a restart has few to reread.
             self._schedule(fact.partition)
 
@@ -204,7 +211,7 @@ class FactReader(ABC, Generic[_Subject]):
         state, now_s = self._writer_states[head.partition], self._clock.monotonic_s()
         if state.behind_since_s is None or state.stored_seq == head.next_seq - 1:
             state.behind_since_s = now_s
-        elif now_s - state.behind_since_s >= limits.REACTION_CURSOR_S:
+        elif now_s - state.behind_since_s >= REACTION_CURSOR_S:
             # If the writer is alive, `observe` finds that the cursor has moved, and leaves the work to it.
             state.behind_since_s, state.is_writer = now_s, True
             self._buffers[head.partition].head_seq = head.next_seq - 1
@@ -238,7 +245,7 @@ class FactReader(ABC, Generic[_Subject]):
         for partition in sorted(self._due_since_s):
             waited_s = self._clock.monotonic_s() - self._due_since_s[partition]
             # Give the writing process time to store the facts before checking on it.
-            standby_s = self._delay_s + limits.READER_STANDBY_S
+            standby_s = self._delay_s + READER_STANDBY_S
             if not self._writer_states[partition].is_writer and waited_s < standby_s:
                 self._wake.set()
                 continue
@@ -249,7 +256,7 @@ class FactReader(ABC, Generic[_Subject]):
                 last_seq = (
                     max(buffer.last.seq, buffer.head_seq) if buffer.last else await self._last_seq(partition)
                 )
-                if not await self._advance(partition, last_seq, throttle, limits.READER_TAKEOVER_S):
+                if not await self._advance(partition, last_seq, throttle, READER_TAKEOVER_S):
                     self._schedule(partition)
             except BaseException:
                 self._due_since_s[partition] = since_s

@@ -39,6 +39,8 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
+_IDEMPOTENCY_WAIT_S: Final = 10.0  # for a concurrent request with the same key
+
 KIND: Final = "idempotency-key"
 _NO_ORGANIZER: Final = ""
 """The organizer under which requests without an API key are recorded."""
@@ -216,7 +218,7 @@ class IdempotencyKeys:
 
         Waits for a concurrent attempt. Raises `Problem` key_reused or overloaded.
         """
-        until_s = self._clock.monotonic_s() + limits.IDEMPOTENCY_WAIT_S
+        until_s = self._clock.monotonic_s() + _IDEMPOTENCY_WAIT_S
         record: Record[KeyUse] | None = None
         # Try to insert the record. If one exists, poll it until its request succeeds, its lease expires, or
         # it is deleted, which allows another insert.

@@ -19,6 +19,8 @@ from veltrix.formats.encoding.id_ranges import IdRange, IdRanges
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.queries import Queries
 
+_RESTORE_PAUSES_LISTED_MAX: Final = 200  # more are listed as these are resumed
+
 _LAST_RESTORE_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no organizer is named "*"
 _ID_RANGES_KEY: Final = ("*", "restore", "id_ranges")
 _STATEMENT: Final = "restore_statement"
@@ -132,7 +134,7 @@ class RestoreStore:
         paused = []
         for pause in Pause:
             selection = Selection(organizer, pause.value)
-            for document in await self._documents.documents(selection, limits.RESTORE_PAUSES_LISTED_MAX):
+            for document in await self._documents.documents(selection, _RESTORE_PAUSES_LISTED_MAX):
                 view = await queries.event(document.id)
                 if view is not None and pause.applies_to(view.event):
                     paused.append((view.event, pause))

@@ -33,6 +33,8 @@ from veltrix.foundation.schemas.recurrence import (
     validate_recurrence,
 )
 
+_SERIES_SEARCHED_MAX: Final = 10_000  # occurrences of a rule among which an exception's one is looked up
+
 _PROPERTY: Final = re.compile(r"(DTSTART|RDATE|EXDATE)((?:;[^:]*)?):(.*)", re.IGNORECASE | re.DOTALL)
 _PROPERTY_START: Final = re.compile(r"(?<=\s)(?=(?:DTSTART|RRULE|RDATE|EXDATE)[;:])", re.IGNORECASE)
 _ZONE_PARAMETER: Final = re.compile(r';TZID="?([^;"]*)', re.IGNORECASE)
@@ -197,7 +199,7 @@ def _exceptions_by_time(
         dates = takewhile(
             lambda start: start.year <= limits.SERIES_YEAR_MAX and start - last <= margin, rule.dates
         )
-        planned |= {f"{start:{LOCAL_TIME_FORMAT}}" for start in islice(dates, limits.SERIES_SEARCHED_MAX)}
+        planned |= {f"{start:{LOCAL_TIME_FORMAT}}" for start in islice(dates, _SERIES_SEARCHED_MAX)}
     actual = dict[str, list[str]]()
     for at in sorted(planned):
         with suppress(OverflowError):

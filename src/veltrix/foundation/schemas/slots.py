@@ -6,7 +6,7 @@ An item of the event's programme can have a row of slots, such as six consultati
 from __future__ import annotations
 
 from functools import cache
-from typing import Annotated
+from typing import Annotated, Final
 
 import msgspec
 from cachetools import LRUCache
@@ -17,6 +17,8 @@ from veltrix.domain.slots.timetable import event_slots
 from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.schemas.registration_requests import Key
 from veltrix.ports.queries import EventView
+
+_SLOT_LISTS_CACHED: Final = 32
 
 
 class SlotOut(msgspec.Struct):
@@ -93,7 +95,7 @@ class SlotLists:
     """
 
     def __init__(self) -> None:
-        self._lists: LRUCache[str, tuple[EventView, bytes]] = LRUCache(limits.SLOT_LISTS_CACHED)
+        self._lists: LRUCache[str, tuple[EventView, bytes]] = LRUCache(_SLOT_LISTS_CACHED)
 
     def encoded(self, view: EventView) -> bytes:
         cached_view, body = self._lists.get(view.event.id, (None, b""))

@@ -18,13 +18,17 @@ from veltrix.ports.isolation import Isolation, Limits, TaskFailed
 
 _log = get_logger("registration")
 
+_SPREADSHEET_WRITE_CPU_S: Final = 900
+_SPREADSHEET_WRITE_TOTAL_S: Final = 3_600.0
+_SPREADSHEET_WRITE_FILE_MAX_BYTES: Final = 4 * 1024 * 1024 * 1024
+
 XLSX: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 _CHUNK_BYTES: Final = 256 * 1024
 _LIMITS: Final = Limits(
     limits.SPREADSHEET_MEMORY_MAX_BYTES,
-    limits.SPREADSHEET_WRITE_FILE_MAX_BYTES,
-    limits.SPREADSHEET_WRITE_CPU_S,
-    limits.SPREADSHEET_WRITE_TOTAL_S,
+    _SPREADSHEET_WRITE_FILE_MAX_BYTES,
+    _SPREADSHEET_WRITE_CPU_S,
+    _SPREADSHEET_WRITE_TOTAL_S,
 )
 _encoder = msgspec.json.Encoder()
 

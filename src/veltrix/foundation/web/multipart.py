@@ -8,6 +8,8 @@ from typing import Final, NamedTuple
 from veltrix.domain import limits
 from veltrix.foundation.web.requests import HttpRequest, media_type, require_media_type
 
+_UPLOAD_HEADERS_MAX_BYTES: Final = 1_024  # of one field
+
 _MULTIPART: Final = "multipart/form-data"
 
 
@@ -35,7 +37,7 @@ async def read_multipart(request: HttpRequest, max_bytes: int) -> tuple[dict[str
     texts, files = {}, {}
     for part in body.split(b"\r\n--" + boundary, limits.UPLOAD_FIELDS_MAX)[1:-1]:
         head, _, content = part.partition(b"\r\n\r\n")
-        headers = parse(head[: limits.UPLOAD_HEADERS_MAX_BYTES].lstrip().decode("utf-8", "replace"))
+        headers = parse(head[:_UPLOAD_HEADERS_MAX_BYTES].lstrip().decode("utf-8", "replace"))
         field = str(headers.get_param("name", "", "content-disposition"))
         if (name := headers.get_filename()) is None:
             texts[field] = content.decode("utf-8", "replace")

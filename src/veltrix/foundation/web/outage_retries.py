@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
-from veltrix.domain import limits
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
+
+_OUTAGE_RETRY_AFTER_MAX_S: Final = 5  # a form is not held for a problem that asks for a longer pause
 
 T = TypeVar("T")
 WAITING_HEADER: Final = (b"veltrix-waiting", b"1")
@@ -50,5 +51,5 @@ NO_RETRIES: Final = RetryPolicy()
 def is_brief_outage(error: Exception) -> bool:
     """Whether the error is expected to pass within seconds."""
     if isinstance(error, Problem):
-        return error.code in OUTAGE_CODES and 0 < error.retry_after_s <= limits.OUTAGE_RETRY_AFTER_MAX_S
+        return error.code in OUTAGE_CODES and 0 < error.retry_after_s <= _OUTAGE_RETRY_AFTER_MAX_S
     return isinstance(error, Unavailable | OutcomeUnknown)

@@ -41,6 +41,8 @@ from veltrix.ports.branding import NO_BRANDING
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.presentation import NO_PRESENTATION
 
+_UPLOAD_DROPPED_MAX_BYTES: Final = 512 * 1024 * 1024  # a refused file up to this size is still received
+
 Headers = list[tuple[bytes, bytes]]
 AccessCheck = Callable[[], Awaitable[None]]
 """Raises `Problem` if the sender of a request has lost access since sending it."""
@@ -353,7 +355,7 @@ class HttpRequest:
     async def drain_upload(self) -> None:
         """Read and discard an upload, unless its size is unknown or excessive, or the client sent Expect."""
         length = self.headers.get(b"content-length", b"")
-        if not length.isdigit() or int(length) > limits.UPLOAD_DROPPED_MAX_BYTES or b"expect" in self.headers:
+        if not length.isdigit() or int(length) > _UPLOAD_DROPPED_MAX_BYTES or b"expect" in self.headers:
             return
         with suppress(TimeoutError):
             async with asyncio.timeout(limits.UPLOAD_TIMEOUT_S):

@@ -15,12 +15,15 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final, NamedTuple, TypeVar
 
-from veltrix.domain import limits
 from veltrix.features.planning.inputs import Costs
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.calibration.journeys import PEOPLE, measure_costs
 from veltrix.lab.load.platform import LocalPlatform
 from veltrix.ports.log import Log
+
+# Nothing is measured while the platform takes more commands, or more of a core.
+_PLAN_RUSH_COMMANDS_PER_S: Final = 20
+_PLAN_RUSH_CORES: Final = 0.3
 
 T = TypeVar("T")
 _NICE: Final = 10
@@ -41,8 +44,8 @@ class Activity(NamedTuple):
     def is_rush_since(self, earlier: Activity) -> bool:
         elapsed_s = self.at_s - earlier.at_s
         return (
-            self.commands - earlier.commands > limits.PLAN_RUSH_COMMANDS_PER_S * elapsed_s
-            or self.cpu_s - earlier.cpu_s > limits.PLAN_RUSH_CORES * elapsed_s
+            self.commands - earlier.commands > _PLAN_RUSH_COMMANDS_PER_S * elapsed_s
+            or self.cpu_s - earlier.cpu_s > _PLAN_RUSH_CORES * elapsed_s
         )
 
 

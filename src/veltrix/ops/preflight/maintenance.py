@@ -8,11 +8,12 @@ from functools import partial
 from typing import Final
 
 from veltrix.config import Config
-from veltrix.domain import limits
 from veltrix.observability.problems import ProblemKind
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.preflight.problems import run_checks
 from veltrix.ports.errors import PortError
+
+_REDUNDANCY_POLL_S: Final = 2.0  # while `may-stop` waits
 
 _NAME: Final = "maintenance"
 
@@ -46,7 +47,7 @@ async def _reasons_against_stopping(config: Config, deadline_s: float) -> list[C
             reasons = await run_checks(checks)
             if not reasons or time.monotonic() >= deadline_s:
                 break
-            await asyncio.sleep(limits.REDUNDANCY_POLL_S)
+            await asyncio.sleep(_REDUNDANCY_POLL_S)
     finally:
         await etcd.close()
     if redundancy.unchecked:

@@ -29,6 +29,8 @@ from veltrix.ports.payment_provider import TooManyRequests
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
 
+_RESTORE_COMPARES_S: Final = 300  # how long a restore reconciles payments; the services then continue
+
 _FINANCES_PAGE: Final = "Finances in the console"
 _REMEDIES: Final = {
     UnaccountedKind.UNKNOWN_PAYMENT: (
@@ -56,7 +58,7 @@ _INCOMPLETE_COMPARISON_REMEDY: Final = (
 
 
 async def take_over_payments(session: RestoreSession) -> None:
-    """Compare stored payments with each provider account, for at most `limits.RESTORE_COMPARES_S` seconds."""
+    """Compare stored payments with each provider account, for at most `_RESTORE_COMPARES_S` seconds."""
     takeover = session.features.payment_takeover
     store = session.foundation.stores.unaccounted
     try:
@@ -72,7 +74,7 @@ async def take_over_payments(session: RestoreSession) -> None:
             await _compare(takeover, store, pending.pop())
 
     with suppress(TimeoutError):
-        async with asyncio.timeout(limits.RESTORE_COMPARES_S):
+        async with asyncio.timeout(_RESTORE_COMPARES_S):
             await asyncio.gather(*(work() for _ in range(limits.WORK_AT_ONCE)))
     session.counts.update(takeover.counts)
 

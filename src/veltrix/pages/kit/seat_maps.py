@@ -27,6 +27,7 @@ _PITCH: Final = 20
 _LETTER_WIDTH: Final = 6
 _ROW_NAME_X: Final = 14
 _AREA_COLOUR_COUNT: Final = 6
+_SEAT_MAP_CELLS_MAX: Final = 600
 
 
 def area_class(hall: Hall, pool: str) -> str:
@@ -206,7 +207,7 @@ def _parts(hall: Hall) -> dict[str, Drawing]:
     """Return a drawing of each section by name, splitting large sections into bands of rows."""
     parts = {}
     for section in hall.sections:
-        rows_per_part = max(1, limits.SEAT_MAP_CELLS_MAX // max(1, *(len(row.cells) for row in section.rows)))
+        rows_per_part = max(1, _SEAT_MAP_CELLS_MAX // max(1, *(len(row.cells) for row in section.rows)))
         for start in range(0, len(section.rows), rows_per_part):
             rows = section.rows[start : start + rows_per_part]
             parts[f"{section.name} {rows[0].name}\N{EN DASH}{rows[-1].name}".strip()] = Drawing(hall, rows)

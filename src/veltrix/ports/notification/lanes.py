@@ -11,13 +11,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.mail.spec import Priority
 from veltrix.ports.notification.notices import Notice
+
+NOTICE_BULK_EVERY: Final = 8  # one in so many claims of a target ignores priorities, so bulk mail advances
 
 
 def lane_priority(kind: str) -> Priority:
@@ -69,7 +71,7 @@ class Turns:
         self._claims = Counter({lane.target: self._claims[lane.target] for lane in lanes})
 
         def rank(lane: Lane) -> tuple[float, int, float, Lane]:
-            ignores_priority = (self._claims[lane.target] + 1) % limits.NOTICE_BULK_EVERY == 0
+            ignores_priority = (self._claims[lane.target] + 1) % NOTICE_BULK_EVERY == 0
             return turns[lane.target], 0 if ignores_priority else lane.priority, turns[lane.name], lane
 
         by_target: dict[str, list[Lane]] = {}

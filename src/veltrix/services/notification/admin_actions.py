@@ -49,13 +49,17 @@ from veltrix.services.notification.shared_clock import SharedClock
 from veltrix.services.notification.wait import wait_for_wakeup
 
 _log = get_logger("notification")
+
+ACTION_POLL_S: Final = 1.0
+ACTION_POLLS_PER_PROGRESS_READ: Final = 10
+SENDING_LIMIT_RETRY_MS: Final = 3_600_000  # after a bounce that reports the account's limit
 PING: Final = "ping"
 """The kind of a notice that only tests whether an endpoint can be reached."""
 
 
 @dataclass(slots=True)
 class AdminActionRunner:
-    """Polls for new admin actions every `limits.ACTION_POLL_S` and executes them."""
+    """Polls for new admin actions every `ACTION_POLL_S` and executes them."""
 
     notification_settings: NotificationSettingsStore
     action_executor: ActionExecutor
@@ -82,9 +86,9 @@ class AdminActionRunner:
 
     async def run(self) -> None:
         """Run until stopped, retrying after errors."""
-        backoff = _log.backoff("ordering_interrupted", 2 * limits.ACTION_POLL_S, 10 * limits.ACTION_POLL_S)
+        backoff = _log.backoff("ordering_interrupted", 2 * ACTION_POLL_S, 10 * ACTION_POLL_S)
         while not self._stopping:
-            delay_s = limits.ACTION_POLL_S
+            delay_s = ACTION_POLL_S
             try:
                 has_work = await self._may_have_work()
                 while has_work and not self._stopping:
@@ -96,14 +100,12 @@ class AdminActionRunner:
                 delay_s = backoff.record_failure(error)
             except Exception:
                 _log.exception("ordering_failed")
-                delay_s = 10 * limits.ACTION_POLL_S
+                delay_s = 10 * ACTION_POLL_S
             await wait_for_wakeup(self._wake, delay_s, self._wake.set)
 
     async def _may_have_work(self) -> bool:
         """Poll with one query. The progress is reread regularly, because a failover can take it back."""
-        is_progress_due = (
-            not self._restore_checked or self._polls % limits.ACTION_POLLS_PER_PROGRESS_READ == 0
-        )
+        is_progress_due = not self._restore_checked or self._polls % ACTION_POLLS_PER_PROGRESS_READ == 0
         self._polls += 1
         return is_progress_due or bool(
             await self.notification_settings.actions(after_seq=self._done_seq, limit=1)
@@ -127,7 +129,7 @@ class AdminActionRunner:
         # describes the bounce. DROP gives up on the mails, and REPLAY retries them later.
         if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
             is_final = action.kind is AdminActionKind.DROP
-            due_ms = None if is_final else self.clock.now_ms() + limits.SENDING_LIMIT_RETRY_MS
+            due_ms = None if is_final else self.clock.now_ms() + SENDING_LIMIT_RETRY_MS
             for notice_id in action.wanted.ids:
                 await self.action_executor.mark_returned(notice_id, action.target, due_ms)
         if self.router is not None:

@@ -16,10 +16,17 @@ Each process collects its own evidence. Losing it only makes a suspect wait long
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import ClaimedNotice
+
+_BLAME_RECIPIENTS: Final = 3  # recipients in a row with the same ambiguous refusal put the account at fault
+_BLAME_OVERTAKEN: Final = 3  # a refused mail is at fault once other mail has succeeded this often
+_BLAME_PROMPT_S: Final = 60.0  # one success suffices if it follows the refusal this soon
+_BLAME_PROMPT_REFUSALS: Final = 3  # refusals needed in that case, so that retries outlast a per-minute limit
+_BLAME_RETRY_S: Final = (5.0, 30.0, 120.0, 600.0, *[3_600.0] * 25)  # outlasts a daily limit
+_BLAME_SUSPECTS_MAX: Final = 1_000  # for each account
 
 
 @dataclass(slots=True)
@@ -35,7 +42,7 @@ class _Suspect:
     later_acceptances: int = 0
     """How many of this mail's refusals were followed by the acceptance of a new mail."""
     had_prompt_acceptance: bool = False
-    """Whether a new mail was accepted within `limits.BLAME_PROMPT_S` of a refusal."""
+    """Whether a new mail was accepted within `_BLAME_PROMPT_S` of a refusal."""
     is_account_wide: bool = False
     """Whether the same response was also attributed to the account, whose limit may let single mails pass."""
 
@@ -46,11 +53,9 @@ class _Suspect:
         It does if new mails have repeatedly overtaken this one. Otherwise the mail must keep being refused: a
         few times if a new mail was accepted promptly, or else through the whole retry schedule of over a day.
         """
-        if self.later_acceptances >= limits.BLAME_OVERTAKEN:
+        if self.later_acceptances >= _BLAME_OVERTAKEN:
             return True
-        refusals_needed = (
-            limits.BLAME_PROMPT_REFUSALS if self.had_prompt_acceptance else len(limits.BLAME_RETRY_S)
-        )
+        refusals_needed = _BLAME_PROMPT_REFUSALS if self.had_prompt_acceptance else len(_BLAME_RETRY_S)
         return not self.is_account_wide and self.refusals >= refusals_needed
 
 
@@ -71,7 +76,7 @@ class _Evidence:
                 del self.recently_refused[notice_id]
                 if is_new:
                     suspect.later_acceptances += 1
-                    suspect.had_prompt_acceptance |= began_s - suspect.refused_s <= limits.BLAME_PROMPT_S
+                    suspect.had_prompt_acceptance |= began_s - suspect.refused_s <= _BLAME_PROMPT_S
         if accepted_suspect is not None:
             for suspect in self._mark_account_wide(accepted_suspect.response):
                 suspect.later_acceptances = 0
@@ -89,10 +94,10 @@ class _Evidence:
             if attempt.sent is SendOutcome.REFUSED:
                 self.forget(notice_id)
             return attempt
-        wait_s = limits.BLAME_RETRY_S[min(suspect.refusals, len(limits.BLAME_RETRY_S) - 1)]
+        wait_s = _BLAME_RETRY_S[min(suspect.refusals, len(_BLAME_RETRY_S) - 1)]
         suspect.refused_s, suspect.refusals = now_s, suspect.refusals + 1
         self.recently_refused[notice_id] = suspect
-        if len(self.suspects) > limits.BLAME_SUSPECTS_MAX:
+        if len(self.suspects) > _BLAME_SUSPECTS_MAX:
             self.forget(next(iter(self.suspects)))
         # Collect the recipients whose refusals point to the account. A refusal does not if a new mail was
         # accepted promptly after it, unless its response is already attributed to the account.
@@ -102,7 +107,7 @@ class _Evidence:
             if other.response == suspect.response
             and (other.is_account_wide or not other.had_prompt_acceptance)
         }
-        if len(recipients) >= limits.BLAME_RECIPIENTS:
+        if len(recipients) >= _BLAME_RECIPIENTS:
             self._mark_account_wide(suspect.response)
             return Attempt(
                 SendOutcome.NOT_SENT,

@@ -24,6 +24,7 @@ from veltrix.services.notification.stores import NotificationStores
 
 _PRIORITY_GAP_MS: Final = 500
 """The extra delay per priority level, so that more important mails become due first."""
+_MAIL_BUDGET_WAIT_MAX_MS: Final = 3_600_000  # the operator may have raised the budget meanwhile
 
 
 class MailBudgets:
@@ -109,7 +110,7 @@ class MailBudgets:
             mails_ahead = 0
         self._postponed[lane] = first_due_ms, mails_ahead + 1
         due_ms = max(first_due_ms, budget.due_ms(settled_usage, priority, now_ms, mails_ahead))
-        return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
+        return min(due_ms - now_ms, _MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
 
 
 def _priority(notice: Notice) -> Priority:

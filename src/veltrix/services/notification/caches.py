@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
 from cachetools import LRUCache
 
@@ -11,6 +12,8 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+
+_EVENT_FRESH_S: Final = 5.0
 
 
 class RecentFacts:
@@ -33,7 +36,7 @@ class RecentFacts:
 
 @dataclass(slots=True)
 class NoticeEvents:
-    """A cache of events. Entries expire after `limits.EVENT_FRESH_S`, and facts update them sooner."""
+    """A cache of events. Entries expire after `_EVENT_FRESH_S`, and facts update them sooner."""
 
     queries: Queries
     clock: Clock
@@ -52,7 +55,7 @@ class NoticeEvents:
         """The event, or None if the ledger has none of that id."""
         cached = self._cache.get(event)
         was_loaded = event in self._skipped_ticket_numbers
-        if cached is not None and was_loaded and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
+        if cached is not None and was_loaded and self.clock.monotonic_s() - cached[1] < _EVENT_FRESH_S:
             return cached[0]
         view = await self.queries.event(event)
         if view is None:

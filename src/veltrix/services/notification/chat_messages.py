@@ -10,9 +10,11 @@ from urllib.parse import quote
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.formats.encoding.change_webhooks import PublicTask
 from veltrix.ports.notification.settings import WebhookFormat
+
+_CHAT_TASKS_MAX: Final = 4  # in a message; ntfy turns more than 4,096 bytes into an attachment
+_CHAT_SUBJECT_MAX_CHARS: Final = 120
 
 _MARKUP: Final = re.compile(r"[@#~<>\[\]*_`\\/]|:(?=[^\s\d])|(?<=[^\W\d]):(?=\d)|&(?=\w+;)")
 """The characters that chat services may read as a mention, link, emoji or formatting."""
@@ -30,7 +32,7 @@ def chat_message(
     Without tasks, return a test message.
     """
     console = f"{base_url}/console"
-    shown = tasks[: limits.CHAT_TASKS_MAX]
+    shown = tasks[:_CHAT_TASKS_MAX]
     parts = [
         "\n".join(filter(None, (task.text, _neutralize_markup(task.subject), task.url))) for task in shown
     ]
@@ -54,5 +56,5 @@ def _neutralize_markup(text: str) -> str:
 
     Chat services have no common escape syntax.
     """
-    line = _INNER_DOT.sub("\N{ONE DOT LEADER}", " ".join(text.split())[: limits.CHAT_SUBJECT_MAX_CHARS])
+    line = _INNER_DOT.sub("\N{ONE DOT LEADER}", " ".join(text.split())[:_CHAT_SUBJECT_MAX_CHARS])
     return _MARKUP.sub(lambda match: chr(ord(match[0]) + _FULLWIDTH_OFFSET), line)

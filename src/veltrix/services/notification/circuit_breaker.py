@@ -40,6 +40,9 @@ _LATENCIES_MAX: Final = 10_000
 _FAST_ENDPOINT_S: Final = 0.05
 _FAST_RELAY_S: Final = 0.25
 _LATEST_WEIGHT: Final = 0.3  # weight of the latest attempt in the moving average of the latency
+_MAIL_ACCOUNT_IN_FLIGHT: Final = 8
+_SLOW_TARGET_S: Final = 1.0
+_TARGETS_FRESH_S: Final = 1.0
 
 
 @dataclass(slots=True)
@@ -62,7 +65,7 @@ class CircuitBreakers:
     _changes: dict[str, list[TargetChange]] = field(default_factory=dict)
     _latency_s: LRUCache[str, float] = field(default_factory=lambda: LRUCache(_LATENCIES_MAX))
     """The moving average of each target's latency."""
-    _refreshed_s: float = -limits.TARGETS_FRESH_S
+    _refreshed_s: float = -_TARGETS_FRESH_S
     """The monotonic time of the last refresh. The default makes the targets stale at startup."""
 
     @property
@@ -73,7 +76,7 @@ class CircuitBreakers:
     @property
     def stale(self) -> bool:
         """Whether the targets should be read again."""
-        return self.clock.monotonic_s() - self._refreshed_s >= limits.TARGETS_FRESH_S
+        return self.clock.monotonic_s() - self._refreshed_s >= _TARGETS_FRESH_S
 
     async def refresh(self) -> None:
         """Read the targets from the store."""
@@ -127,11 +130,11 @@ class CircuitBreakers:
         """How many notices may be in flight to an endpoint: the faster it answers, the more."""
         # Organizers' own mail accounts share this name prefix, and have a fixed limit.
         if name.startswith(account_target("")):
-            return limits.MAIL_ACCOUNT_IN_FLIGHT
+            return _MAIL_ACCOUNT_IN_FLIGHT
         latency_s = self._latency_s.get(name)
         if latency_s is None:
             return limits.WEBHOOKS_PER_ENDPOINT
-        if latency_s >= limits.SLOW_TARGET_S:
+        if latency_s >= _SLOW_TARGET_S:
             return limits.WEBHOOKS_PER_SLOW_ENDPOINT
         limit = limits.WEBHOOKS_PER_ENDPOINT_MAX
         if latency_s > _FAST_ENDPOINT_S:

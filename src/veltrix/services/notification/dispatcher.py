@@ -17,6 +17,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
@@ -57,6 +58,11 @@ from veltrix.services.notification.webhook_sender import WebhookEndpoints
 _log = get_logger("notification")
 # The fraction of a lease that an attempt may use. It must end before another process can claim the notice.
 _USABLE_LEASE_FRACTION = 0.9
+MAIL_ORDER_POLL_MS: Final = 250  # while earlier mails of the order may not be planned yet
+NOTICE_POLL_S: Final = 2.0
+NOTICE_APART_MAX_S: Final = 30.0  # the longest pause in claiming, which lets other processes take over
+_NOTICE_LINGER_S: Final = 0.02
+_REQUEUE_DELAY_MAX_S: Final = 600.0
 
 
 @dataclass(slots=True)
@@ -182,7 +188,7 @@ class Dispatcher:
                     await self.flush()
                 if not (self._claim_now and await self.step()):
                     # The timeout finds notices that became due by time.
-                    await wait_for_wakeup(self._wake, limits.NOTICE_POLL_S, self.wake)
+                    await wait_for_wakeup(self._wake, NOTICE_POLL_S, self.wake)
                 backoff.record_success()
             except PortError as error:
                 self._claim_now = True
@@ -266,7 +272,7 @@ class Dispatcher:
         for claim in claimed:
             self._requeue(claim, "it could not be prepared", wait_ms=0)
         if claimed:
-            self._pause_s = min(limits.NOTICE_APART_MAX_S, max(limits.BACKOFF_MAX_S, 2 * self._pause_s))
+            self._pause_s = min(NOTICE_APART_MAX_S, max(limits.BACKOFF_MAX_S, 2 * self._pause_s))
             self._paused_until_s = self.clock.monotonic_s() + self._pause_s
 
     def _capacity(self) -> tuple[int, int]:
@@ -328,7 +334,7 @@ class Dispatcher:
             return claimed
         await self.horizon.refresh()
         for claim in early.values():
-            wait_ms = limits.MAIL_ORDER_POLL_MS if self.horizon.is_early(claim) else 0
+            wait_ms = MAIL_ORDER_POLL_MS if self.horizon.is_early(claim) else 0
             self._requeue(claim, "earlier mails go first", wait_ms, expected=True)
         return [claim for claim in claimed if claim.notice.id not in early]
 
@@ -432,7 +438,7 @@ class Dispatcher:
         """Return a notice to the queue without an attempt. An `expected` delay is not logged."""
         if wait_ms is None:  # back off by the number of claims (`fence`), since no attempt is counted
             wait_ms = delay_ms((claimed.fence + 1) // 2, self.entropy)
-            wait_ms = min(wait_ms, round(limits.REQUEUE_DELAY_MAX_S * 1000))
+            wait_ms = min(wait_ms, round(_REQUEUE_DELAY_MAX_S * 1000))
         self._finish_without_attempt(
             claimed, requeue_result(claimed, detail, self.clock.now_ms(), wait_ms), expected=expected
         )
@@ -468,7 +474,7 @@ class Dispatcher:
         if not self._sending or len(self._results) >= min(limits.NOTICE_CLAIM_MAX, self.mails_max // 2):
             self._flush_soon()
         elif len(self._results) == 1:  # record this result soon, even if other sends are slow
-            asyncio.get_running_loop().call_later(limits.NOTICE_LINGER_S, self._flush_soon)
+            asyncio.get_running_loop().call_later(_NOTICE_LINGER_S, self._flush_soon)
         if result.status is not NoticeStatus.ACCEPTED and not expected:
             log_undelivered(claimed, result)
 

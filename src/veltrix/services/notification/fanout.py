@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact
@@ -36,6 +37,8 @@ from veltrix.services.notification.previous_holders import payers_of_cancelled_e
 from veltrix.services.notification.wait import wait_for_wakeup
 
 _log = get_logger("notification")
+
+FAN_OUT_PAGE: Final = 500
 
 
 @dataclass(slots=True)
@@ -105,7 +108,7 @@ class FanOuts:
             if event.version > versions.get(event.id, event.version):
                 return False
         # Simulations sometimes force tiny pages (`buggify`), and check that paging occurs (`sometimes`).
-        page_size = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
+        page_size = 2 if buggify("fanout.tiny_page") else FAN_OUT_PAGE
         page = await self.queries.registrations(
             Filter(job.event, NoticeKind(job.kind).spec.audience), job.after_arrival, page_size
         )

@@ -9,13 +9,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from veltrix.domain import limits
 from veltrix.ports.notification.notices import Deliveries, Notices, NoticeStatus
 from veltrix.ports.system import Clock
 from veltrix.services.notification.circuit_breaker import CircuitBreakers
 
 _TIME_SHARE_MAX: Final = 0.02
 """The largest share of time spent on counting the backlog. Slow counts are repeated less often."""
+NOTICE_GAUGE_S: Final = 5.0
 
 
 class NotificationMetrics(Protocol):
@@ -75,7 +75,7 @@ class NoMetrics:
 
 @dataclass(slots=True)
 class BacklogGauges:
-    """Updates the gauges of unsent notices, at most every `limits.NOTICE_GAUGE_S` seconds."""
+    """Updates the gauges of unsent notices, at most every `NOTICE_GAUGE_S` seconds."""
 
     notices: Notices
     deliveries: Deliveries | None
@@ -90,7 +90,7 @@ class BacklogGauges:
         began_s = self.clock.monotonic_s()
         if began_s < self._next_update_s:
             return
-        self._next_update_s = began_s + limits.NOTICE_GAUGE_S
+        self._next_update_s = began_s + NOTICE_GAUGE_S
         counts = await self.notices.counts()
         oldest_ms = min(self.in_flight_created_ms.values(), default=now_ms)
         if self.deliveries is not None:

@@ -65,6 +65,8 @@ from veltrix.services.notification.offer_limit import OfferLimit
 from veltrix.services.notification.previous_holders import find_previous_holder
 from veltrix.services.notification.sender import NoMessage
 
+_REMINDER_GAP_MS: Final = 30 * 60_000  # a late reminder is dropped if the next one is due within this time
+
 _SCHEDULE_KINDS = (
     NoticeKind.EVENT_CHANGED,
     NoticeKind.DAY_MOVED,
@@ -722,7 +724,7 @@ def _why_not_reminded(numbered: NumberedFact, registration: Registration, event:
 
 def _is_next_reminder_due(reminder: NumberedFact, event: Event, now_ms: int) -> bool:
     """Whether a reminder is so late that it would arrive with the next one for the same start."""
-    until_ms = min(now_ms + limits.REMINDER_GAP_MS, expires_ms(reminder.fact) or 0)
+    until_ms = min(now_ms + _REMINDER_GAP_MS, expires_ms(reminder.fact) or 0)
     return any(reminder.log_time_ms < due_ms < until_ms for due_ms in event.spec.reminders_ms())
 
 

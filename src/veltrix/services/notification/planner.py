@@ -57,6 +57,8 @@ from veltrix.services.notification.wait import wait_for_wakeup
 from veltrix.services.notification.webhook_sender import Subscription, WebhookEndpoints
 
 _log = get_logger("notification")
+
+_PLAN_LINGER_S: Final = 0.1  # facts that arrive meanwhile share seven calls to the stores
 _ATTRIBUTE_KEY_KIND: Final = KIND_OF[AttributeKey]
 
 
@@ -548,9 +550,9 @@ class Planner:
         """Wait for published facts. The timeout reads the ledger, in case the feed lost some."""
         await wait_for_wakeup(self._wake, limits.FACTS_POLL_S, self._wake.set)
         if self._received and not self._stopping:
-            await asyncio.sleep(limits.PLAN_LINGER_S)  # facts that arrive meanwhile share the transaction
+            await asyncio.sleep(_PLAN_LINGER_S)  # facts that arrive meanwhile share the transaction
         while self.should_yield_to_requests() and not self._stopping and self._has_room():  # noqa: ASYNC110 - nothing signals it
-            await asyncio.sleep(limits.PLAN_LINGER_S)
+            await asyncio.sleep(_PLAN_LINGER_S)
         self._wake.clear()
         if self.clock.monotonic_s() - self._swept_s >= limits.FACTS_POLL_S:
             await self._sweep_unplanned()

@@ -44,6 +44,8 @@ from veltrix.ports.notification.notices import HELD_UNKNOWN, ClaimedNotice, Noti
 from veltrix.ports.system import Entropy
 
 _log = get_logger("notification")
+
+MAIL_RETRY_JITTER: Final = 0.2
 _FINAL_STATUSES = {SendOutcome.ACCEPTED: NoticeStatus.ACCEPTED, SendOutcome.REFUSED: NoticeStatus.REFUSED}
 _BUSY_CODES: Final = frozenset({421, 429, 503})
 """The statuses with which a server asks to slow down: SMTP 421, and HTTP 429 and 503."""
@@ -171,7 +173,7 @@ def delay_ms(
     """
     planned_s = schedule.delays_s[min(attempt, schedule.attempts_max - 1)]
     random_fraction = int.from_bytes(entropy.token(2), "big") / 0xFFFF
-    delay_s = planned_s * (1 + limits.MAIL_RETRY_JITTER * (2 * random_fraction - 1))
+    delay_s = planned_s * (1 + MAIL_RETRY_JITTER * (2 * random_fraction - 1))
     if retry_after_s is not None:
         delay_s = max(delay_s, min(retry_after_s, schedule.retry_after_max_s))
     return round(delay_s * 1000)

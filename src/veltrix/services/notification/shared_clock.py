@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.system import Clock
+
+NOTICE_CLOCK_FRESH_S: Final = 5.0
 
 
 @dataclass(slots=True)
@@ -38,7 +41,7 @@ class SharedClock:
         requested_ms = self._monotonic_ms()
         if (
             self._synchronized_ms is not None
-            and requested_ms - self._synchronized_ms < limits.NOTICE_CLOCK_FRESH_S * 1000
+            and requested_ms - self._synchronized_ms < NOTICE_CLOCK_FRESH_S * 1000
         ):
             return
         store_ms = await self.read_store_ms()

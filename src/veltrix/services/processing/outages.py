@@ -8,11 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import DueItem
 from veltrix.ports.system import Clock
+
+_OUTAGE_MIN_MS: Final = 2_000  # a shorter outage extends no hold
+_OUTAGE_AFTERMATH_MS: Final = 10_000  # for waiting pages to continue
+_OUTAGE_HOLDS_REMEMBERED: Final = 100_000
 
 
 class LastOutage:
@@ -39,7 +43,7 @@ class LastOutage:
             raise
         finally:
             duration_ms = round((self._clock.monotonic_s() - began_s) * 1000)
-            if has_failed or duration_ms >= limits.OUTAGE_MIN_MS:
+            if has_failed or duration_ms >= _OUTAGE_MIN_MS:
                 self._record(duration_ms)
 
     def affects(self, due: DueItem) -> bool:
@@ -49,16 +53,16 @@ class LastOutage:
         # Due work other than a hold's expiry has the `hold_number` 0.
         return (
             due.hold_number > 0
-            and self._ended_ms - self._began_ms >= limits.OUTAGE_MIN_MS
-            and due.due_ms - self._began_ms >= -limits.OUTAGE_MIN_MS
-            and due.due_ms <= self._ended_ms + limits.OUTAGE_AFTERMATH_MS
+            and self._ended_ms - self._began_ms >= _OUTAGE_MIN_MS
+            and due.due_ms - self._began_ms >= -_OUTAGE_MIN_MS
+            and due.due_ms <= self._ended_ms + _OUTAGE_AFTERMATH_MS
             and due.registration not in self.extended
         )
 
     def _record(self, duration_ms: int) -> None:
         now_ms = self._clock.now_ms()
-        is_new = now_ms - duration_ms > self._ended_ms + limits.OUTAGE_AFTERMATH_MS
-        if is_new or len(self.extended) > limits.OUTAGE_HOLDS_REMEMBERED:
+        is_new = now_ms - duration_ms > self._ended_ms + _OUTAGE_AFTERMATH_MS
+        if is_new or len(self.extended) > _OUTAGE_HOLDS_REMEMBERED:
             self._began_ms = now_ms - duration_ms
             self.extended.clear()
         self._ended_ms = now_ms

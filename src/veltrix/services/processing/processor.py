@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Final, Protocol
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ContinuePromotions, Envelope
@@ -53,6 +53,8 @@ from veltrix.services.processing.spans import Times, trace_batch
 from veltrix.services.processing.turns import Turns
 
 _log = get_logger("processing")
+
+_TURN_BATCH: Final = 32  # a smaller batch waits for the process's other partitions
 
 
 class ProcessorMetrics(Protocol):
@@ -128,7 +130,7 @@ class Processor:
             self.metrics.took_over(self.partition, self.clock.monotonic_s() - self.granted_s)
         while not self.stopping and not self.grant.lost.is_set():
             records = await self._read()
-            if len(records) >= min(limits.TURN_BATCH, self.batch_max):
+            if len(records) >= min(_TURN_BATCH, self.batch_max):
                 await self._handle(records)
             elif records:
                 # Small batches take turns, so that they grow while waiting and need fewer commits.

@@ -16,7 +16,7 @@ import asyncio
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Final, Protocol
 
 from msgspec import UNSET
 
@@ -36,6 +36,10 @@ from veltrix.ports.vault import Vault
 from veltrix.services.processing.key_ownership import abandoned_keys, registered_offset
 
 _log = get_logger("processing")
+
+_RELAY_MARK_S: Final = 1.0
+RELAY_TIMES_MAX: Final = 1_000
+_RELAY_KEEP_GRANT_S: Final = 30.0
 
 
 class Stuck(PortError):
@@ -163,7 +167,7 @@ class Relay:
                 self._buffer.clear()
                 now_s = self.clock.monotonic_s()
                 failing_since_s = now_s if failing_since_s is None else failing_since_s
-                if now_s - failing_since_s > limits.RELAY_KEEP_GRANT_S and not self._stopping:
+                if now_s - failing_since_s > _RELAY_KEEP_GRANT_S and not self._stopping:
                     raise Stuck(f"nothing went out for {now_s - failing_since_s:.0f} s: {error}") from error
                 await asyncio.sleep(delay_s)
 
@@ -172,7 +176,7 @@ class Relay:
         if self._saved_seq == self._published_seq:
             await self._wake.wait()
         else:
-            save_timer = asyncio.get_running_loop().call_later(limits.RELAY_MARK_S, self._wake.set)
+            save_timer = asyncio.get_running_loop().call_later(_RELAY_MARK_S, self._wake.set)
             try:
                 await self._wake.wait()
             finally:
@@ -213,7 +217,7 @@ class Relay:
         """Remember when facts were published, until the next position is recorded. The first time counts."""
         if self._publish_times and self._publish_times[-1][0] >= seq:
             return
-        if len(self._publish_times) == limits.RELAY_TIMES_MAX:
+        if len(self._publish_times) == RELAY_TIMES_MAX:
             self._publish_times.pop()  # the new entry covers its facts
         self._publish_times.append((seq, at_ms))
 
@@ -281,7 +285,7 @@ class Relay:
         now_s = self.clock.monotonic_s()
         if self._saved_seq == self._published_seq:
             return
-        if not force and (now_s - self._saved_at_s < limits.RELAY_MARK_S or buggify("relay.mark_late")):
+        if not force and (now_s - self._saved_at_s < _RELAY_MARK_S or buggify("relay.mark_late")):
             return
         await self.ledger.relayed(
             self.partition, self.grant.term, self._published_seq, tuple(self._publish_times)

@@ -15,7 +15,7 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Final, Protocol
 
 from veltrix.domain import limits
 from veltrix.domain.commands import (
@@ -46,6 +46,8 @@ from veltrix.services.processing.outages import LastOutage
 from veltrix.services.processing.time_correction import TimeCorrection, TimeMetrics
 
 _log = get_logger("ticker")
+
+TICK_LAG_MAX: Final = 1_000
 
 
 class TickerMetrics(TimeMetrics, Protocol):
@@ -235,7 +237,7 @@ class Ticker:
     async def _is_lagging(self, head: PartitionHead) -> bool:
         """Whether many commands wait beyond the processed position `head`. One of them may confirm a hold."""
         _, end_offset = await self.log.bounds(head.partition)
-        return end_offset - head.next_offset > limits.TICK_LAG_MAX
+        return end_offset - head.next_offset > TICK_LAG_MAX
 
     async def _sweep_keys(self, now_ms: int) -> None:
         """Erase the personal data of old refused requests, by destroying its encryption keys."""

@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from typing import Final
 
-from veltrix.domain import limits
+TURN_WAIT_S: Final = 0.1  # the longest wait of a small batch
 
 
 class Turns:
@@ -28,7 +29,7 @@ class Turns:
         self._contenders += 1
         try:
             with suppress(TimeoutError):
-                async with asyncio.timeout(limits.TURN_WAIT_S if must_wait else None):
+                async with asyncio.timeout(TURN_WAIT_S if must_wait else None):
                     has_turn = await self._lock.acquire()
             yield must_wait
         finally:

@@ -19,7 +19,6 @@ from urllib.parse import unquote_to_bytes
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.web.cursors import paginate
 from veltrix.foundation.web.headers import etag, parse_if_match
@@ -30,6 +29,8 @@ from veltrix.foundation.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.foundation.web.url_repair import API
 from veltrix.ports.queries import Queries
 from veltrix.services.registration.iban_masking import with_masked_ibans
+
+_IGNORED_FIELDS_NAMED_MAX: Final = 50  # so that the header fits the buffers of proxies
 
 _EDIT_METHODS: Final = ("PUT", "PATCH")
 _REGISTRATION_PATH: Final = "/v1/registrations/{ref}"
@@ -239,7 +240,7 @@ def _with_ignored_fields(write: Operation, read: Operation | None, body_max_byte
             states.append(response)
         bodies = [msgspec.json.decode(state.body) for state in states]
         edited = [set(edited_read_only(sent, writable, body.get("registration", body))) for body in bodies]
-        if edited and (ignored := sorted(set.intersection(*edited))[: limits.IGNORED_FIELDS_NAMED_MAX]):
+        if edited and (ignored := sorted(set.intersection(*edited))[:_IGNORED_FIELDS_NAMED_MAX]):
             response.headers.append((b"ignored-fields", ", ".join(ignored).encode()))
         return response
 

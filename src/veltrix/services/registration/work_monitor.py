@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.features.journal.balance import BalanceCheck
 from veltrix.features.journal.journal import Journal
 from veltrix.features.payments.online.unresolved_refunds import unresolved_refunds
@@ -23,6 +23,10 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
+
+MONITOR_INTERVAL_S: Final = 15.0  # between measurements of due work, failed refunds and the journal
+_REFUND_FAILURE_RECENT_MS: Final = 3_600_000
+_REFUND_FAILURE_OLD_MS: Final = 3 * 86_400_000
 
 
 class WorkMonitor:
@@ -53,7 +57,7 @@ class WorkMonitor:
                 _log.debug("not_checked", error=str(error))
             except Exception:
                 _log.exception("checking_failed")
-            await asyncio.sleep(limits.MONITOR_INTERVAL_S)
+            await asyncio.sleep(MONITOR_INTERVAL_S)
 
     async def measure(self) -> None:
         now_ms = self._clock.now_ms()
@@ -70,6 +74,6 @@ class WorkMonitor:
 
 
 def _age_label(age_ms: int) -> str:
-    if age_ms < limits.REFUND_FAILURE_RECENT_MS:
+    if age_ms < _REFUND_FAILURE_RECENT_MS:
         return "hour"
-    return "days" if age_ms < limits.REFUND_FAILURE_OLD_MS else "older"
+    return "days" if age_ms < _REFUND_FAILURE_OLD_MS else "older"

@@ -6,10 +6,9 @@ probation period. A pattern is a list of (wall seconds, CPU seconds) between con
 
 import pytest
 
-from veltrix.adapters.etcd.loop_health import LoopHealth
-from veltrix.domain import limits
+from veltrix.adapters.etcd.loop_health import HEALTH_TICK_S, LoopHealth
 
-IDLE = [(limits.HEALTH_TICK_S, 0.0)]
+IDLE = [(HEALTH_TICK_S, 0.0)]
 THROTTLED = [(0.28, 0.01), (0.02, 0.02)]
 
 

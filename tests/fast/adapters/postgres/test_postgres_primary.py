@@ -18,7 +18,7 @@ import pytest
 from tests.support.clock import wall_clock
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, connections
 from veltrix.adapters.postgres.connections import Address, Link, NotPrimary, Recency, find_primary
-from veltrix.domain import limits
+from veltrix.adapters.postgres.server import POSTGRES_ANSWER_FRESH_S
 from veltrix.domain.state import RequiredKeys
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
@@ -91,7 +91,7 @@ async def test_probe_queries_only_if_no_call_has_just_succeeded(monkeypatch):
     await pool.read(lambda _: asyncio.sleep(0))
     await pool.probe()
     pool.check.assert_not_awaited()
-    await asyncio.sleep(limits.POSTGRES_ANSWER_FRESH_S)
+    await asyncio.sleep(POSTGRES_ANSWER_FRESH_S)
     await pool.probe()
     pool.check.assert_awaited_once()
     await pool.close()

@@ -238,7 +238,7 @@ async def test_slow_or_broken_response_body_does_not_change_outcome(poster, beha
 
 
 async def test_connections_are_reused_and_limited_per_host(poster, monkeypatch):
-    monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 4)
+    monkeypatch.setattr("veltrix.adapters.outbound.client.OUTBOUND_CONNECTIONS_PER_HOST", 4)
     async with running_receiver() as receiver:
         for _ in range(5):
             assert (await poster.post(make_post(receiver.url))).sent is SendOutcome.ACCEPTED
@@ -277,7 +277,7 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
 
 @pytest.mark.usefixtures("idle_time")
 async def test_post_is_not_sent_when_no_connection_is_free_in_time(monkeypatch):
-    monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 1)
+    monkeypatch.setattr("veltrix.adapters.outbound.client.OUTBOUND_CONNECTIONS_PER_HOST", 1)
     monkeypatch.setattr(limits, "OUTBOUND_CONNECT_S", 0.3)
     poster = WebhookPoster(LOOPBACK, timeout_s=1.0)
     async with running_receiver(acts.hang) as receiver:

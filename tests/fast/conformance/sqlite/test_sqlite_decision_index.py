@@ -27,7 +27,6 @@ from veltrix.adapters.sqlite import SqliteLedger, decision_index, key_filters
 from veltrix.adapters.sqlite.compression import decompress_json
 from veltrix.adapters.sqlite.key_filters import KeyFilter
 from veltrix.adapters.sqlite.schema import BLOCK_SHIFT, KIND
-from veltrix.domain import limits
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Rejected
 from veltrix.ports.queries import Filter
@@ -80,13 +79,13 @@ def test_growing_filter_has_no_false_negatives_and_few_false_positives(seed: int
 
 
 def test_filter_memory_is_bounded_without_false_negatives(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(limits, "LEDGER_KEYS_REMEMBERED", 1_000)
+    monkeypatch.setattr("veltrix.adapters.sqlite.key_filters.LEDGER_KEYS_REMEMBERED", 1_000)
     key_filter = KeyFilter(expected=1)
     texts = [f"cmd_{number}" for number in range(20_000)]
     for text in texts:
         key_filter.add(text)
     used_bytes = sum(words.itemsize * len(words) for words, _ in key_filter._segments)
-    largest_segment_bytes = 6 * limits.LEDGER_KEYS_REMEMBERED  # a key takes at most six bytes
+    largest_segment_bytes = 6 * key_filters.LEDGER_KEYS_REMEMBERED  # a key takes at most six bytes
     assert used_bytes <= 2 * largest_segment_bytes  # doubled to allow for the smaller, earlier segments
     assert all(text in key_filter for text in texts)
 

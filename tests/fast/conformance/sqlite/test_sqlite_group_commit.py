@@ -5,8 +5,7 @@ import sqlite3
 
 import pytest
 
-from veltrix.adapters.sqlite import DocumentsFile
-from veltrix.domain import limits
+from veltrix.adapters.sqlite import DocumentsFile, tables
 from veltrix.ports.errors import Rejected, Unavailable
 
 INSERT = "INSERT INTO numbers VALUES ($1) RETURNING number"
@@ -33,7 +32,7 @@ async def test_simultaneous_writes_share_bounded_commits(file):
         assert await file.write(INSERT, number) == [(number,)]
         assert number in await committed(file)
 
-    await asyncio.gather(*map(write, range(limits.GROUP_COMMIT_MAX + 1)))
+    await asyncio.gather(*map(write, range(tables.GROUP_COMMIT_MAX + 1)))
     assert statements.count("COMMIT") == 2
 
 

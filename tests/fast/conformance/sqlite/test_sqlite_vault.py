@@ -5,12 +5,11 @@ from contextlib import closing
 
 from tests.support.e2e.running import until
 from veltrix.adapters.sqlite import SqliteVault
-from veltrix.domain import limits
 
 
 async def test_a_long_reader_does_not_fail_an_erasure(tmp_path, monkeypatch):
     """The key is unusable immediately, and its bytes are removed from disk once the reader finishes."""
-    monkeypatch.setattr(limits, "WAL_TRUNCATE_RETRY_S", 0.01)
+    monkeypatch.setattr("veltrix.adapters.sqlite.vault.WAL_TRUNCATE_RETRY_S", 0.01)
     vault = await SqliteVault.open(tmp_path / "vault.db")
     ((key_id, key),) = await vault.reserve(1)
     with closing(sqlite3.connect(tmp_path / "vault.db", isolation_level=None)) as reader:

@@ -120,7 +120,7 @@ async def test_refusal_is_reported_and_viewers_cannot_start_actions():
 
 async def test_payments_are_recorded_once_after_a_crash_mid_chunk(monkeypatch):
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
-    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)
     async with running_platform() as platform:
         event = await platform.open_event(**PAID)
@@ -261,7 +261,7 @@ async def test_pinned_rules_refuse_jobs_that_the_previous_release_cannot_run(mon
     """Rules version 10 permits a rollback to release 0.7.0, which would have to run these jobs."""
     async with running_platform(rules_version=10) as platform:
         event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
-        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
         job = await preview_workshop_action(platform, event, action="cancel_tickets")
         assert job["order"]["people"]["status"] == "confirmed,held,waitlisted"
         for overrides in ({"people": {"status": "confirmed,applied"}}, {"note": "Sorry"}):

@@ -12,6 +12,7 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.bulk_actions import PAID, register_people
 from tests.support.platform import parse_ndjson, running_platform
+from veltrix.domain import limits
 from veltrix.foundation.jobs import files as job_files
 
 
@@ -58,8 +59,8 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
         assert erased.status_code == 200
         gone = await platform.organizer.get(f"/v1/jobs/{job['id']}/file")
         assert (gone.status_code, gone.json()["type"]) == (404, "urn:veltrix:problem:unknown_file")
-        monkeypatch.setattr(job_files.limits, "RETRY_MIN_S", 0.0)
-        monkeypatch.setattr(job_files.limits, "JOB_POLL_S", 0.01)
+        monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
+        monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
         files = platform.service.features.jobs.files
         erasure_count = files.erasure_count
         calls = []

@@ -17,7 +17,6 @@ from tests.support.drand import PUBLIC_KEY, Fault, drand_double
 from tests.support.draws import draw_body, open_draw
 from tests.support.platform import EVENT, fast_settings, order_body, running_platform
 from veltrix.adapters.drand.relays import DrandRelays
-from veltrix.domain import limits
 from veltrix.domain.draws import protocol
 from veltrix.ops import draw_verification
 from veltrix.ops.draw_verification import Check, Weakness
@@ -258,7 +257,7 @@ async def test_list_is_neither_served_nor_cached_if_the_ledger_fails_or_disagree
 
 
 async def test_full_cache_evicts_old_lists_but_keeps_the_newest(monkeypatch):
-    monkeypatch.setattr(limits, "DRAW_LISTS_CACHED_BYTES", 1)
+    monkeypatch.setattr("veltrix.features.events.draw_files.DRAW_LISTS_CACHED_BYTES", 1)
     async with running_platform() as platform:
         first, second = await open_draw(platform), await open_draw(platform)
         for draw in (first, second):

@@ -18,6 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.draws import protocol
 from veltrix.features.bulk import actions
 from veltrix.features.events.copies import copy_request_body, moved_body
+from veltrix.features.events.draw_worker import DRAW_CONTINUE_AFTER_MS
 from veltrix.features.registrations import exports
 from veltrix.features.registrations.attendee_lookup import find_registrations
 from veltrix.features.registrations.selections import select_registration_ids
@@ -119,7 +120,7 @@ async def test_restarted_service_resumes_a_draw_whose_follow_up_command_was_lost
         await platform.service.stop()
         platform.service = type(platform.service)(platform.externals, platform.service.settings)
         await platform.service.start()
-        draw.advance_clock(platform.clock.now_ms() + limits.DRAW_CONTINUE_AFTER_MS)
+        draw.advance_clock(platform.clock.now_ms() + DRAW_CONTINUE_AFTER_MS)
         await draw.finish()
         assert (await draw.stored(entry)).status == "confirmed"
 

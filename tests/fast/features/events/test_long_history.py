@@ -49,7 +49,7 @@ async def test_door_and_audiences_know_the_newest_of_many_events():
 
 
 async def test_console_pages_list_each_event_and_series_once_and_in_order(monkeypatch):
-    monkeypatch.setattr(limits, "EVENTS_SHOWN", 2)
+    monkeypatch.setattr("veltrix.pages.console.event.event_list.EVENTS_SHOWN", 2)
     async with running_console() as (platform, _, sign_in):
         late = [await platform.open_event(**on_day(f"2035-01-0{day}")) for day in (1, 2, 3)]
         await create_weekly_series(platform)

@@ -72,7 +72,7 @@ async def test_list_with_unusual_headings_is_imported_with_a_column_mapping():
 
 async def test_job_retried_after_a_crash_registers_nobody_twice(monkeypatch):
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
-    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         upload = (await post_upload(platform, event, delimited(GUEST_LIST).encode())).json()

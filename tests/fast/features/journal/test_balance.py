@@ -132,7 +132,7 @@ async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_rese
 
 
 async def test_lag_persists_across_retries_until_rows_are_stored(monkeypatch):
-    monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
+    monkeypatch.setattr("veltrix.features.journal.journal.JOURNAL_DELAY_S", 0.001)
     sale = Sale()
     clock = ManualClock()
     store = MemoryJournal()

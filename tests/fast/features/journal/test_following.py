@@ -45,9 +45,9 @@ class FlakyJournalStore(MemoryJournal):
 def small_pages(monkeypatch):
     monkeypatch.setattr(limits, "READER_PAGE_FACTS", 3)
     monkeypatch.setattr(limits, "JOURNAL_PAGE_ROWS", 4)
-    monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
-    monkeypatch.setattr(limits, "READER_STANDBY_S", 0.01)
-    monkeypatch.setattr(limits, "READER_TAKEOVER_S", 0.2)
+    monkeypatch.setattr("veltrix.features.journal.journal.JOURNAL_DELAY_S", 0.001)
+    monkeypatch.setattr("veltrix.foundation.records.fact_reader.READER_STANDBY_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.records.fact_reader.READER_TAKEOVER_S", 0.2)
 
 
 def sell(sale, count):
@@ -110,7 +110,7 @@ async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
 @pytest.mark.parametrize("lost", [slice(0), slice(0, 3), slice(4, 6), slice(9, None)])
 @pytest.mark.parametrize("buffer_size", [2, 100])
 async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_size, monkeypatch):
-    monkeypatch.setattr(limits, "READER_BUFFERED_FACTS_MAX", buffer_size)
+    monkeypatch.setattr("veltrix.foundation.records.fact_reader.READER_BUFFERED_FACTS_MAX", buffer_size)
     sale = sell(Sale(), 4)
     journal = create_journal(sale.ledger, MemoryJournal())
     delivered = list(sale.ledger.all)

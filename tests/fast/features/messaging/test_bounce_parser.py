@@ -27,6 +27,8 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.bounces import may_be_report
 from veltrix.features.messaging.bounce_parser import (
+    REPORT_HEADERS_MAX_BYTES,
+    REPORT_RECIPIENTS_MAX,
     BounceReport,
     ReportFault,
     Said,
@@ -166,7 +168,7 @@ def test_arf_feedback_type_decides_whether_it_is_a_complaint(kind, bounce_kind):
             dsn(recipient_status()).replace(b"Hello", b"Hello\r\n" * (limits.REPORT_MAX_BYTES // 6)),
             ReportFault.TOO_LARGE,
         ),
-        (b"a" * (limits.REPORT_HEADERS_MAX_BYTES + 10), ReportFault.TOO_LARGE),
+        (b"a" * (REPORT_HEADERS_MAX_BYTES + 10), ReportFault.TOO_LARGE),
         (b"Subject: hello\r\n\r\nYour mail could not be delivered\r\n", ReportFault.NO_REPORT),
         (b"Content-Type: multipart/report\r\n\r\n--x\r\n", ReportFault.BROKEN),
         (b"Content-Type: multipart/report; boundary=" + b"b" * 71 + b"\r\n\r\n", ReportFault.BROKEN),
@@ -174,7 +176,7 @@ def test_arf_feedback_type_decides_whether_it_is_a_complaint(kind, bounce_kind):
             b"Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\n\r\ntext\r\n--b--\r\n",
             ReportFault.NO_STATUS,
         ),
-        (dsn(*[recipient_status()] * (limits.REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
+        (dsn(*[recipient_status()] * (REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
         (dsn(recipient_status(), back=False), ReportFault.NO_NOTICE),
     ],
 )

@@ -47,7 +47,7 @@ from veltrix.services.notification.stores import NotificationStores
 @pytest.fixture(autouse=True)
 def _quick_polls(monkeypatch):
     monkeypatch.setattr(limits, "FACTS_POLL_S", 0.05)
-    monkeypatch.setattr(limits, "ACTION_POLL_S", 0.05)
+    monkeypatch.setattr("veltrix.services.notification.admin_actions.ACTION_POLL_S", 0.05)
 
 
 @cache
@@ -309,7 +309,7 @@ async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
 
     The API rejects such a subscription, but the command line can still store one.
     """
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
         body = {"url": "https://shop.example.org/hooks", "kinds": ["refund.sent"]}

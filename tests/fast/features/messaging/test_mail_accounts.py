@@ -30,7 +30,6 @@ from tests.support.platform import EVENT, fast_settings, new_idempotency_key, or
 from veltrix.adapters.microsoft_tokens import MicrosoftTokens
 from veltrix.app.service_settings import notification_config, smtp_of
 from veltrix.config import load
-from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.budget import MailBudget
 from veltrix.features.messaging.mail_account_schemas import MailAccountIn, parse_account
@@ -53,9 +52,9 @@ LARGE_CAPACITY = {"pools": [{"key": "main", "capacity": 50}]}
 
 @pytest.fixture(autouse=True)
 def _quick_polls(monkeypatch):
-    monkeypatch.setattr(limits, "ACTION_POLL_S", 0.02)
-    monkeypatch.setattr(limits, "NOTICE_POLL_S", 0.05)
-    monkeypatch.setattr(limits, "MAIL_BUDGET_POLL_MS", 100)
+    monkeypatch.setattr("veltrix.services.notification.admin_actions.ACTION_POLL_S", 0.02)
+    monkeypatch.setattr("veltrix.services.notification.dispatcher.NOTICE_POLL_S", 0.05)
+    monkeypatch.setattr("veltrix.features.messaging.mail_backlog.MAIL_BUDGET_POLL_MS", 100)
 
 
 class FieldError(NamedTuple):
@@ -249,7 +248,7 @@ async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
 
 
 async def test_mails_of_a_failing_account_use_the_default_transport_after_its_removal(tmp_path, monkeypatch):
-    monkeypatch.setattr(limits, "MAIL_RETRY_JITTER", 0.0)
+    monkeypatch.setattr("veltrix.services.notification.retry.MAIL_RETRY_JITTER", 0.0)
     monkeypatch.setattr("veltrix.services.notification.retry.delay_ms", lambda *_: 20)
     async with mail_account_harness(tmp_path) as harness:
         platform = harness.platform
@@ -292,7 +291,7 @@ async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monk
     """Rules version 10 permits a rollback to a release that would never send the mails in the account's
     queue.
     """
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
     async with mail_account_harness(tmp_path, rules_version=10) as harness:
         assert (await harness.save()).status_code == 503
         await harness.platform.adopt_newest_rules()
@@ -613,8 +612,8 @@ async def test_a_bounce_may_arrive_before_the_acceptance(tmp_path):
 
 @pytest.mark.parametrize("status", ["5.7.233", "5.1.90"])
 async def test_a_mail_is_retried_after_a_bounce_reports_a_sending_limit(tmp_path, monkeypatch, status):
-    monkeypatch.setattr(limits, "SENDING_LIMIT_RETRY_MS", 50)
-    monkeypatch.setattr(limits, "SENDING_LIMIT_ATTEMPTS", 2)
+    monkeypatch.setattr("veltrix.services.notification.admin_actions.SENDING_LIMIT_RETRY_MS", 50)
+    monkeypatch.setattr("veltrix.features.messaging.bounces.SENDING_LIMIT_ATTEMPTS", 2)
     async with mail_account_harness(tmp_path) as harness:
         event = await harness.platform.open_event()
         await harness.save()

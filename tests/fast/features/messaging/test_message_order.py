@@ -17,7 +17,7 @@ from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain import limits
-from veltrix.features.messaging import message_sending
+from veltrix.features.messaging import message_barriers, message_sending
 from veltrix.features.messaging.message_sending import MessageSender
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.channel import Attempt, SendOutcome
@@ -31,7 +31,7 @@ NAMES = ("Ada", "Bob", "Cy", "Dan", "Eve", "Fay")
 def _small_batches(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 2)
-    monkeypatch.setattr(limits, "MESSAGE_BACKDATING_MS", 20_000)
+    monkeypatch.setattr("veltrix.features.messaging.message_sending.MESSAGE_BACKDATING_MS", 20_000)
     monkeypatch.setattr(limits, "READ_WAIT_S", 1)
 
 
@@ -129,10 +129,10 @@ def _endless_backlog(monkeypatch):
 async def test_a_change_ends_the_backpressure_of_a_scheduled_message_that_has_outlasted_its_lease(
     monkeypatch,
 ):
-    monkeypatch.setattr(limits, "MESSAGE_BARRIER_LEASE_MS", 30_000)
+    monkeypatch.setattr("veltrix.features.messaging.message_barriers.MESSAGE_BARRIER_LEASE_MS", 30_000)
     async with full_event() as organizer:
         await organizer.write({"when": "at", "time": (datetime.now(UTC) + timedelta(seconds=5)).isoformat()})
-        await asyncio.sleep(limits.MESSAGE_BARRIER_LEASE_MS / 1000 + 20)
+        await asyncio.sleep(message_barriers.MESSAGE_BARRIER_LEASE_MS / 1000 + 20)
         assert not organizer.harness.mailbox.sent
         await organizer.cancel()
         await organizer.assert_heard_in_order()
@@ -166,7 +166,7 @@ async def test_a_message_whose_job_has_not_begun_precedes_the_cancellation(monke
 async def test_a_stalled_message_delays_a_cancellation_until_it_is_stopped_or_its_lease_ends(
     monkeypatch, is_stopped
 ):
-    monkeypatch.setattr(limits, "MESSAGE_BARRIER_LEASE_MS", 60_000)
+    monkeypatch.setattr("veltrix.features.messaging.message_barriers.MESSAGE_BARRIER_LEASE_MS", 60_000)
     select = message_sending.select_registration_ids
     search = AsyncMock(side_effect=Unavailable("no search"))
     monkeypatch.setattr(message_sending, "select_registration_ids", search)

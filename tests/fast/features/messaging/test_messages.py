@@ -70,7 +70,7 @@ async def test_message_is_queued_while_another_organizers_mails_are_overdue():
 
 @pytest.mark.quick
 async def test_recipients_are_selected_at_send_time(monkeypatch):
-    monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
+    monkeypatch.setattr("veltrix.features.messaging.message_sending.MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
         ada, _ = await harness.register("Ada"), await harness.register("Bob")
         wall_clock.freeze()
@@ -117,7 +117,7 @@ async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
 
 
 async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation(monkeypatch):
-    monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
+    monkeypatch.setattr("veltrix.features.messaging.message_sending.MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
         await harness.register("Ada")
         schedule = {"when": "before_start", "hours": 48}
@@ -138,7 +138,7 @@ async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation
 
 async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
     """A message that was scheduled after the cancellation is sent, even within the same millisecond."""
-    monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
+    monkeypatch.setattr("veltrix.features.messaging.message_sending.MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
         await harness.register("Ada")
         wall_clock.freeze()
@@ -300,7 +300,7 @@ async def test_new_recipient_filters_are_rejected_while_old_rules_are_pinned(mon
     """Rules version 10 permits a rollback to release 0.7.0, which must be able to send the message."""
     async with running_platform(rules_version=10) as platform:
         path = f"/v1/events/{await platform.open_event()}/messages"
-        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
         for to, is_stored in (
             ({"status": "confirmed"}, True),
             ({"status": "entered"}, False),

@@ -92,7 +92,7 @@ async def test_typed_texts_are_refused_while_a_rollback_is_possible(monkeypatch)
     """Rules version 10 permits a rollback to a release that cannot serve typed texts, which would remove
     the imprint.
     """
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
         typed = await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"imprint": {"text": "Us"}})
         assert typed.status_code == 503

@@ -31,7 +31,6 @@ from tests.support.payments.shop import (
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.site.order_page import amounts_by_kind, fetch_page_text
-from veltrix.domain import limits
 from veltrix.features.bulk.actions import BulkActions
 
 PAY_AT_DOOR_EVENT = {
@@ -303,7 +302,7 @@ async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatc
     async with online_shop(rules_version=11) as (platform, provider, event):
         ada, _, payment = await buy_online(platform, provider, event)
         await platform.organizer.post(f"/v1/events/{event}/cancel")
-        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
         single = f"/v1/registrations/{ada}/money-returns"
         for path, body in ((single, {}), (f"/v1/events/{event}/actions", {"action": "return_part"})):
             response = await platform.organizer.post(path, json=body | {"percent": 20})

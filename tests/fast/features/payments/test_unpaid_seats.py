@@ -204,7 +204,7 @@ async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
     """Under rules version 10, events are created without the limit."""
     async with running_console(rules_version=rules) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
         member = await sign_in()
         await member.open("/console/events/new")
         fields = {
@@ -269,7 +269,7 @@ async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):
 
 async def test_a_payer_who_returns_while_the_provider_is_busy_needs_no_webhook(monkeypatch):
     """The next regular poll would come after three minutes."""
-    monkeypatch.setattr(limits, "REQUESTED_POLLS_QUEUE_S", -1.0)
+    monkeypatch.setattr("veltrix.features.payments.online.requested_polls.REQUESTED_POLLS_QUEUE_S", -1.0)
     async with online_shop() as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
         provider.pay((await start_online_payment(platform, link))["id"])

@@ -15,7 +15,7 @@ import pytest
 from tests.support.planning import CALIBRATION, COSTS, SETUP
 from veltrix.domain import limits
 from veltrix.features.planning.inputs import Arrival, Cost, Costs, Payment, Setup, Situation, Tls
-from veltrix.features.planning.model import simulate
+from veltrix.features.planning.model import PLAN_STEPS, simulate
 from veltrix.features.planning.prediction import predict
 from veltrix.features.planning.results import Resource
 
@@ -262,7 +262,7 @@ def test_payments_and_mails_keep_to_their_limits():
 def test_step_count_stays_bounded_for_the_largest_crowd(within_s, bandwidth_mbit):
     situation = Situation(people=limits.PLAN_PEOPLE_MAX, seats=10**6, arrival=Arrival(within_s), typing_s=60)
     outcome = simulate(situation, replace(SETUP, bandwidth_mbit=bandwidth_mbit), COSTS)
-    assert len(outcome.waiting) <= 2 * limits.PLAN_STEPS
+    assert len(outcome.waiting) <= 2 * PLAN_STEPS
 
 
 @pytest.mark.parametrize(

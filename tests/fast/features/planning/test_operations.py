@@ -15,7 +15,7 @@ from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.planning import CALIBRATION
 from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
-from veltrix.features.planning.measurements import Measurements
+from veltrix.features.planning.measurements import PLAN_MEASURING_EVERY_S, PLAN_MEASURING_MAX_S, Measurements
 from veltrix.features.planning.store import save_calibration
 from veltrix.ports.isolation import Limit, TaskFailed
 
@@ -123,7 +123,7 @@ async def test_the_server_is_measured_once_for_each_version():
         ]
         await calibrator.finish(platform.documents)
         assert await _measurement_status(platform, event) == "done"
-        await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
+        await asyncio.sleep(PLAN_MEASURING_EVERY_S)
         assert await _start_measurement(platform) == "done"
         assert calibrator.runs == 1
 
@@ -135,10 +135,10 @@ async def test_failed_or_hung_measurement_blocks_new_ones_for_a_while(hangs):
     async with simulated_platform(calibrator=calibrator) as platform:
         event = await platform.open_event()
         await _start_measurement(platform)
-        await (asyncio.sleep(limits.PLAN_MEASURING_MAX_S) if hangs else calibrator.fail())
+        await (asyncio.sleep(PLAN_MEASURING_MAX_S) if hangs else calibrator.fail())
         assert await _measurement_status(platform, event) == "manual"
         assert await _start_measurement(platform) == "manual"
-        await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
+        await asyncio.sleep(PLAN_MEASURING_EVERY_S)
         assert await _start_measurement(platform) == "running"
         assert await _measurement_status(platform, event) == "running"
         assert calibrator.runs == 2

@@ -66,8 +66,9 @@ async def test_a_large_event_is_printed_in_one_file(monkeypatch):
     Sorting, skipped labels and page numbers must hold across the parts. The names contain "5 0 R)", which
     resembles PDF syntax and must survive the merge.
     """
-    monkeypatch.setattr(limits, "BADGES_PER_BATCH", 11)  # two sheets of ten
-    monkeypatch.setattr(limits, "ATTENDEES_PER_BATCH", 15)
+    # A batch takes two sheets of ten.
+    monkeypatch.setattr("veltrix.features.printing.print_operations.BADGES_PER_BATCH", 11)
+    monkeypatch.setattr("veltrix.features.printing.print_operations.ATTENDEES_PER_BATCH", 15)
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 90}])
         names = [f"Person {letter}{number} 5 0 R)" for letter in "ABCDE" for number in range(9)]

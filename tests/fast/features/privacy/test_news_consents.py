@@ -9,6 +9,7 @@ from tests.support.platform import notices_of, order_body, running_platform
 from veltrix.domain import limits
 from veltrix.domain.mail.spec import MESSAGES, REMINDERS
 from veltrix.features.messaging.suppressions import email_hashes
+from veltrix.features.privacy.news_consents import CONSENT_REVIEW_PAUSE_MS
 from veltrix.ports.notification.settings import Reason, Suppression
 
 FORM = {"questions": [{"key": key, "label": key, "kind": "permission"} for key in ("news", "photos")]}
@@ -68,7 +69,7 @@ async def test_a_review_waits_through_a_restart_and_keeps_a_later_consent():
         await unsubscribe(platform, "bo")
         await platform.service.stop()
         await platform.start_registration()
-        await asyncio.sleep(limits.CONSENT_REVIEW_PAUSE_MS / 1000 + 10)
+        await asyncio.sleep(CONSENT_REVIEW_PAUSE_MS / 1000 + 10)
         assert await withdrawn(platform, *orders) == [[], ["news"]]
 
 

@@ -175,8 +175,10 @@ async def test_answers_are_complete_while_the_rows_are_missing(monkeypatch, scan
         event, *_ = await sale(platform)
         expected = await overview(platform, event)
         await asyncio.sleep(60)
-        monkeypatch.setattr(limits, "ORDER_ROWS_BACKLOG_FACTS", 0)
-        monkeypatch.setattr(limits, "ORDER_ROWS_SCANNED_MAX", scanned_max)
+        monkeypatch.setattr("veltrix.features.registrations.order_rows.reader.ORDER_ROWS_BACKLOG_FACTS", 0)
+        monkeypatch.setattr(
+            "veltrix.features.registrations.order_rows.reader.ORDER_ROWS_SCANNED_MAX", scanned_max
+        )
         await lose_rows(platform)
         assert await platform.service.foundation.orders.events_needing_attention("acme") == ([], False)
         assert await overview(platform, event) == expected

@@ -10,7 +10,7 @@ import pytest
 from tests.support.order_rows import platform_row_differences
 from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
-from veltrix.features.registrations.people_index import PeopleIndex
+from veltrix.features.registrations.people_index import SEARCH_EVENT_ROWS, PeopleIndex
 from veltrix.features.registrations.selections import select_registration_ids
 from veltrix.ports.notification.notices import Notice, NoticeStatus, PlannedNotices, Result
 
@@ -319,7 +319,7 @@ async def test_concurrent_searches_in_more_events_than_are_cached_all_succeed(mo
 
 
 async def test_the_index_is_bounded_by_rows(monkeypatch):
-    monkeypatch.setattr(limits, "SEARCH_CACHED_ROWS_MAX", 2 * (limits.SEARCH_EVENT_ROWS + 1))
+    monkeypatch.setattr(limits, "SEARCH_CACHED_ROWS_MAX", 2 * (SEARCH_EVENT_ROWS + 1))
     async with running_platform() as platform:
         events = [await platform.open_event() for _ in range(3)]
         for event in events:
@@ -345,7 +345,7 @@ async def test_an_erasure_clears_the_caches_without_another_search():
 async def test_a_repeated_filter_sees_changes_and_loads_only_an_outdated_event(
     monkeypatch, replayed_max, loads
 ):
-    monkeypatch.setattr(limits, "SEARCH_REPLAYED_FACTS_MAX", replayed_max)
+    monkeypatch.setattr("veltrix.features.registrations.people_index.SEARCH_REPLAYED_FACTS_MAX", replayed_max)
     async with running_platform() as platform:
         event = await platform.open_event()
         assert await search_names(platform, event, "", category="std") == []

@@ -16,7 +16,6 @@ from tests.support.platform import running_platform
 from tests.support.series.changes import change_later_dates
 from tests.support.series.rules import ZONE, random_rule, random_start, starts_of
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
-from veltrix.domain import limits
 from veltrix.features.series.recurrence_text import describe_recurrence
 from veltrix.formats.texts import LANGUAGES
 from veltrix.foundation.schemas.recurrence import (
@@ -223,7 +222,9 @@ async def test_new_recurrence_patterns_are_refused_until_the_upgrade_completes(
 
     It would not create these dates, and might delete them.
     """
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0.2 if rules_version == 10 else 30)
+    monkeypatch.setattr(
+        "veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0.2 if rules_version == 10 else 30
+    )
     async with running_platform(rules_version=rules_version) as platform:
         series = await create_weekly_series(platform, rule="FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1,3;COUNT=2")
         for rule in ("YEARLY;BYMONTH=3", "MONTHLY;INTERVAL=12", "MONTHLY;BYMONTHDAY=28,29;BYSETPOS=-1"):

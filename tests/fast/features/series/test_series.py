@@ -171,7 +171,7 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
     """Each write request of the job takes effect and then fails once."""
     monkeypatch.setattr(limits, "SERIES_CHUNK", 3)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
-    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
     async with running_platform() as platform:
         requests = platform.service.features.series.generator._requests
         original_send = platform.service.features.series.generator._requests.send

@@ -10,7 +10,6 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import order_body
 from tests.support.tasks.organization import advance_to_task_review, running_organization
-from veltrix.domain import limits
 
 
 async def test_console_search_finds_own_orders_by_name_or_payment_reference():
@@ -40,7 +39,7 @@ async def test_of_simultaneous_events_the_newest_is_listed_first():
 
 async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
     """The negative time budget makes every request time out as early as possible."""
-    monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
+    monkeypatch.setattr("veltrix.features.tasks.operations.SEARCH_ALL_S", -1)
     async with running_console() as (platform, _, sign_in):
         events = [await platform.open_event() for _ in range(3)]
         matched_events = []

@@ -13,8 +13,7 @@ import pytest
 
 from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from veltrix.config import ConfigError
-from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
-from veltrix.formats.wallets.google import SAVE_URL
+from veltrix.formats.wallets.google import GOOGLE_TOKEN_MAX_CHARS, SAVE_URL
 from veltrix.formats.wallets.pass_content import WalletPassContent
 from veltrix.ports.errors import Rejected
 

@@ -10,8 +10,7 @@ import pytest
 
 from tests.support.manual_clock import ManualClock
 from tests.support.platform import fast_settings, running_platform
-from veltrix.domain.limits import APPENDS_FAIL_S, APPENDS_RETRY_S
-from veltrix.foundation.commands.append_health import AppendHealth
+from veltrix.foundation.commands.append_health import APPENDS_FAIL_S, APPENDS_RETRY_S, AppendHealth
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
 

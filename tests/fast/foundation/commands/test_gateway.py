@@ -25,7 +25,7 @@ from tests.support.platform import (
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
 from veltrix.domain import limits
 from veltrix.foundation.commands.gateway import SWEEP_INTERVAL_S, OffsetWaiters
-from veltrix.foundation.commands.progress import PartitionProgress
+from veltrix.foundation.commands.progress import ESTIMATED_WAIT_MAX_S, PartitionProgress
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
@@ -437,7 +437,7 @@ def test_no_wait_is_estimated_while_a_partition_hardly_moves():
     for second in range(1, 200):
         progress.update_statistics(float(second))
         wait_s = progress.estimated_wait_s(999)
-        assert wait_s is None or wait_s <= limits.ESTIMATED_WAIT_MAX_S
+        assert wait_s is None or wait_s <= ESTIMATED_WAIT_MAX_S
     assert wait_s is None
     progress.record_decided(600)
     progress.update_statistics(200.0)

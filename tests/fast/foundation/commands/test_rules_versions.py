@@ -12,7 +12,6 @@ import asyncio
 import pytest
 
 from tests.support.platform import EVENT, running_platform
-from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
@@ -43,7 +42,7 @@ async def append(platform, command):
 
 
 async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(monkeypatch):
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
         before = await platform.log_length()
@@ -63,7 +62,7 @@ async def test_payment_id_is_dropped_for_rules_version_10():
 
 async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monkeypatch):
     """A new partition goes from version 1 to the newest while the request waits."""
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 60)
+    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 60)
     async with running_platform(rules_version=1) as platform:
         waiting = asyncio.create_task(append(platform, PAYMENT_WITH_ID))
         await platform.adopt_newest_rules()
@@ -92,7 +91,7 @@ async def test_command_or_field_newer_than_pinned_rules_is_refused_not_translate
     monkeypatch, pinned, command
 ):
     """The test declares a command and a field as new in version 12. Translating them would lose data."""
-    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
     monkeypatch.setitem(NEW_COMMANDS, SettleAccount, 12)
     monkeypatch.setitem(NEW_FIELDS, RecordRefund, {"seat": 12})
     async with running_platform(rules_version=pinned) as platform:

@@ -8,9 +8,11 @@ from unittest.mock import AsyncMock
 import pytest
 
 from tests.support.outages import in_simulated_time, simulated_platform
-from veltrix.domain import limits
+from veltrix.foundation.jobs import due_times
+from veltrix.foundation.jobs.due_times import WORK_SLEEP_MAX_S
 from veltrix.foundation.jobs.due_work import DueWork
 from veltrix.foundation.jobs.stalls import WorkKind
+from veltrix.foundation.records.fact_reader import REACTION_CURSOR_S
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.errors import Unavailable
 
@@ -37,15 +39,15 @@ async def test_record_that_another_process_stores_is_worked_on_at_its_due_time()
         await records.add(records.new("acme", "one", 0, 1, due_ms=platform.clock.now_ms() + 5_000))
         await asyncio.sleep(4.9)
         assert await records.get("acme", "one")
-        await asyncio.sleep(0.2 + limits.JOB_POLL_S)
+        await asyncio.sleep(0.2 + due_times.JOB_POLL_S)
         assert not await records.get("acme", "one")
 
 
 @pytest.mark.parametrize(
     ("poll", "longest_s"),
     [
-        ({"return_value": {}}, limits.WORK_SLEEP_MAX_S),
-        ({"side_effect": Unavailable("away")}, limits.JOB_POLL_S),
+        ({"return_value": {}}, WORK_SLEEP_MAX_S),
+        ({"side_effect": Unavailable("away")}, due_times.JOB_POLL_S),
     ],
     ids=["wake-up is lost", "poll fails"],
 )
@@ -62,7 +64,7 @@ async def test_worker_never_sleeps_without_a_bound(poll, longest_s):
 async def test_idle_process_reads_its_records_less_than_twice_a_second():
     async with simulated_platform() as platform:
         await platform.open_event()
-        await asyncio.sleep(2 * limits.REACTION_CURSOR_S)
+        await asyncio.sleep(2 * REACTION_CURSOR_S)
         calls = Counter()
         for name in ("add", "change", "document", "documents", "due", "next_due"):
 
@@ -71,6 +73,6 @@ async def test_idle_process_reads_its_records_less_than_twice_a_second():
                 return method(*arguments, **options)
 
             setattr(platform.documents, name, counted)
-        await asyncio.sleep(limits.WORK_SLEEP_MAX_S)
+        await asyncio.sleep(WORK_SLEEP_MAX_S)
         assert calls["add"] == calls["change"] == 0
-        assert calls.total() < 2 * limits.WORK_SLEEP_MAX_S, calls
+        assert calls.total() < 2 * WORK_SLEEP_MAX_S, calls

@@ -18,6 +18,7 @@ from tests.support.payments.shop import (
     start_online_payment,
 )
 from veltrix.domain import limits
+from veltrix.foundation.jobs import due_times
 from veltrix.foundation.jobs.due_work import DueWork
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.store import RecordStore
@@ -55,9 +56,9 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
         await asyncio.sleep(3600)
         worker.cancel()
         pauses_s = [later - earlier for earlier, later in pairwise(attempt_times_s)]
-        assert pauses_s[0] <= limits.RETRY_MIN_S + limits.JOB_POLL_S
-        assert limits.RETRY_MAX_S / 2 <= pauses_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
-        assert platform.clock.monotonic_s() - attempt_times_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
+        assert pauses_s[0] <= limits.RETRY_MIN_S + due_times.JOB_POLL_S
+        assert limits.RETRY_MAX_S / 2 <= pauses_s[-1] <= limits.RETRY_MAX_S + due_times.JOB_POLL_S
+        assert platform.clock.monotonic_s() - attempt_times_s[-1] <= limits.RETRY_MAX_S + due_times.JOB_POLL_S
 
 
 @pytest.mark.parametrize("error", [Unavailable, OutcomeUnknown])

@@ -12,7 +12,7 @@ from tests.support.outages import in_simulated_time
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.foundation.jobs.due_times import DueTimes
+from veltrix.foundation.jobs.due_times import JOB_POLL_S, DueTimes
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.stalls import Stalls, WorkKind
 from veltrix.foundation.records.store import RecordStore
@@ -94,7 +94,7 @@ async def test_single_process_keeps_its_backoff_and_reports_a_stalled_refund_onl
         assert ages_s[WorkKind.PAYMENT] < limits.STALLED_AFTER_S < ages_s[WorkKind.REFUND]
     pauses_s = [later - earlier for earlier, later in pairwise(workers.failure_times_s)]
     assert min(pauses_s) >= limits.RETRY_OUTAGE_MAX_S / 2
-    assert max(pauses_s) <= limits.RETRY_OUTAGE_MAX_S + limits.JOB_POLL_S
+    assert max(pauses_s) <= limits.RETRY_OUTAGE_MAX_S + JOB_POLL_S
 
 
 @in_simulated_time
@@ -109,5 +109,5 @@ async def test_offered_work_does_not_delay_new_work():
     await asyncio.sleep(limits.STALLED_AFTER_S)
     for number in range(60):
         await workers.add(f"new_{number}", due_ms=SkewedClock(0).now_ms())
-        await asyncio.sleep(2 * limits.JOB_POLL_S)
+        await asyncio.sleep(2 * JOB_POLL_S)
         assert f"new_{number}" in workers.finished

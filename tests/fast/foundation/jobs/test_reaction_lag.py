@@ -8,6 +8,7 @@ from veltrix.app.problems.services import check_work
 from veltrix.domain import limits
 from veltrix.foundation.jobs.reaction_lag import ReactionLag
 from veltrix.observability.metrics import Metrics
+from veltrix.services.registration import work_monitor
 
 
 @in_simulated_time
@@ -23,7 +24,7 @@ async def test_only_a_stuck_reaction_lags_and_only_for_time_that_was_observed():
         (task,) = (task for task in platform.service._tasks if task.get_name().endswith("reaction-refunds"))
         task.cancel()
         await platform.open_event()
-        await asyncio.sleep(limits.STALLED_AFTER_S + 2 * limits.MONITOR_INTERVAL_S)
+        await asyncio.sleep(limits.STALLED_AFTER_S + 2 * work_monitor.MONITOR_INTERVAL_S)
         assert await problems(lag) == ["the reaction refunds is behind: by 150 s"]
         assert await problems(ReactionLag(stores.reactions)) == [], (
             "a new process has had no time to catch up"

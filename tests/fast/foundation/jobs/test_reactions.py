@@ -13,9 +13,11 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
+from veltrix.foundation.records import fact_reader
+from veltrix.foundation.records.fact_reader import REACTION_CURSOR_S
 from veltrix.ports.errors import Unavailable
 
-TAKEOVER_S = 2 * limits.READER_STANDBY_S + limits.READER_TAKEOVER_S
+TAKEOVER_S = 2 * fact_reader.READER_STANDBY_S + fact_reader.READER_TAKEOVER_S
 
 
 class Installation:
@@ -107,7 +109,7 @@ async def test_irrelevant_facts_cost_no_read_and_one_late_write_even_if_the_writ
             installation.sale.partition.registered(installation.sale.event, "free")
             installation.publish()
             installation.processes["b"].note_head(await ledger.head(0))
-            await asyncio.sleep(limits.REACTION_CURSOR_S / 4 + 0.1)
+            await asyncio.sleep(REACTION_CURSOR_S / 4 + 0.1)
         after = await installation.cursor()
         assert (after.value.seq, after.document.version) == (
             before.value.seq + 5,

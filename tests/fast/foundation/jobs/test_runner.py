@@ -16,7 +16,7 @@ import pytest
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform, stalled_kinds
 from tests.support.platform import running_platform, until
 from veltrix.domain import limits
-from veltrix.foundation.jobs.runner import JobKind, JobRunner, JobStatus
+from veltrix.foundation.jobs.runner import JOB_CRASHES_MAX, JobKind, JobRunner, JobStatus
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.jobs.steps import Step
 from veltrix.foundation.web.problems import Problem
@@ -54,7 +54,7 @@ async def wait_for_job_end(jobs: JobRunner, job: str):
 
 async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
     """The first process dies in the third step, so only that step runs twice."""
-    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
     executed_steps: list[tuple[str, int]] = []
     hanging = asyncio.Event()
 
@@ -154,7 +154,7 @@ def job_id_from_path(path: str) -> str:
 
 async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(monkeypatch):
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
-    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
     errors = [Unavailable("away"), ValueError("a defect"), Problem("overloaded"), Problem("unknown_event")]
 
     async def step(_):
@@ -218,7 +218,7 @@ async def store_raw_job(jobs: JobRunner, **fields) -> str:
 
 async def test_failed_job_saves_progress_and_keeps_fields_from_newer_releases(monkeypatch):
     """`next` is omitted from the stored state because it is back at its default."""
-    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
 
     async def step(context):
         context.progress.next = 0
@@ -297,7 +297,7 @@ async def test_job_that_keeps_crashing_is_marked_failing_and_retried_after_backo
 
     async with simulated_platform() as platform:
         jobs = platform.service.jobs
-        await store_raw_job(jobs, status=JobStatus.RUNNING, attempts=limits.JOB_CRASHES_MAX)
+        await store_raw_job(jobs, status=JobStatus.RUNNING, attempts=JOB_CRASHES_MAX)
         jobs.register(job_kind_with_step(step))
         await asyncio.sleep(10)
         assert steps == ["internal"]

@@ -95,7 +95,7 @@ async def test_newest_entries_are_buffered_during_a_store_outage_and_stored_once
 
         with monkeypatch.context() as patched:
             patched.setattr(platform.documents, "add", add_then_fail)
-            patched.setattr(limits, "AUDIT_WAITING_MAX", 2)
+            patched.setattr("veltrix.foundation.records.audit_log.AUDIT_WAITING_MAX", 2)
             for _ in range(3):
                 await platform.open_event()
             with suppress(Unavailable):

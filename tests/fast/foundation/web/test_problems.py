@@ -319,7 +319,7 @@ async def upgrade_in_progress(platform):
     async with running_platform(rules_version=3) as pinned:
         pinned.organizer.headers["accept-language"] = platform.organizer.headers["accept-language"]
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+            patch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
             return await post(pinned.organizer, "/v1/events", **EVENT, payment={"at_door": True})
 
 

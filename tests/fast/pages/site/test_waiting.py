@@ -25,6 +25,7 @@ from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
 from veltrix.features.invitations.answers import InvitationAnswers
+from veltrix.features.payments.online.lifecycle import PAYER_TAKES_OVER_S
 from veltrix.foundation.web.meters import NoMeters
 from veltrix.foundation.web.public_path import PublicPath
 from veltrix.foundation.web.requests import HttpResponse
@@ -305,7 +306,7 @@ async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monk
             record, record.value, due_ms=platform.clock.now_ms() + int(limits.WORK_LEASE_S * 1000)
         )
         page = asyncio.create_task(platform.public.get(f"/r/{link}/pay"))
-        await asyncio.sleep(limits.PAYER_TAKES_OVER_S - 0.5)
+        await asyncio.sleep(PAYER_TAKES_OVER_S - 0.5)
         assert provider.pages == {}
         assert 'id="provider"' in (await asyncio.wait_for(page, 1)).text
 

@@ -28,6 +28,8 @@ from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, PlannedNotices
+from veltrix.services.notification import metrics, retry
+from veltrix.services.notification.dispatcher import NOTICE_APART_MAX_S
 from veltrix.services.notification.retry import delay_ms
 from veltrix.services.notification.shared_clock import SharedClock
 
@@ -112,10 +114,10 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harne
     _, status, attempts, _ = await harness.only_notice(ada)
     expected_status = NoticeStatus.UNKNOWN if outcome is SendOutcome.UNKNOWN else NoticeStatus.PENDING
     assert (status, attempts) == (expected_status, 1)
-    harness.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
+    harness.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - retry.MAIL_RETRY_JITTER) * 1000) - 1
     await process.dispatch()
     assert len(harness.mailbox.tries) == 1
-    harness.clock.ms += round(limits.MAIL_RETRY_S[1] * 2 * limits.MAIL_RETRY_JITTER * 1000) + 1
+    harness.clock.ms += round(limits.MAIL_RETRY_S[1] * 2 * retry.MAIL_RETRY_JITTER * 1000) + 1
     await process.dispatch()
     first, second = harness.mailbox.tries
     assert first == second
@@ -156,8 +158,8 @@ def test_retry_delays_have_jitter_and_honour_a_capped_retry_after():
     for attempt in range(1, limits.MAIL_ATTEMPTS_MAX):
         planned_ms = limits.MAIL_RETRY_S[attempt] * 1000
         delays_ms = {delay_ms(attempt, entropy) for _ in range(50)}
-        assert min(delays_ms) >= planned_ms * (1 - limits.MAIL_RETRY_JITTER) - 1
-        assert max(delays_ms) <= planned_ms * (1 + limits.MAIL_RETRY_JITTER) + 1
+        assert min(delays_ms) >= planned_ms * (1 - retry.MAIL_RETRY_JITTER) - 1
+        assert max(delays_ms) <= planned_ms * (1 + retry.MAIL_RETRY_JITTER) + 1
         assert len(delays_ms) > 25
     assert delay_ms(1, entropy, retry_after_s=60.0) == 60_000
     assert delay_ms(1, entropy, retry_after_s=10**9) == limits.MAIL_RETRY_AFTER_MAX_S * 1000
@@ -574,7 +576,7 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(ha
             with pytest.raises(Unavailable):
                 await isolated_process.dispatcher.step()
             await isolated_process.dispatcher.flush()
-            harness.clock.ms += round(limits.NOTICE_APART_MAX_S * 1000)
+            harness.clock.ms += round(NOTICE_APART_MAX_S * 1000)
     healthy_process = harness.new_process()
     await healthy_process.dispatch()
     assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
@@ -630,7 +632,7 @@ async def test_notice_counts_are_reported_once_per_gauge_interval(harness):
     await process.run()
     await harness.register(event, "Bob")
     await harness.publish()
-    harness.clock.ms += round(limits.NOTICE_GAUGE_S * 1000)
+    harness.clock.ms += round(metrics.NOTICE_GAUGE_S * 1000)
     await process.run()
     assert len(meters.counts) == 2
     by_status, _ = meters.counts[-1]
@@ -732,7 +734,7 @@ class SlowClaimNotices(MemoryNotices):
 
 
 async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(monkeypatch):
-    monkeypatch.setattr(limits, "NOTICE_POLL_S", 60.0)
+    monkeypatch.setattr("veltrix.services.notification.dispatcher.NOTICE_POLL_S", 60.0)
     store = SlowClaimNotices()
     mailbox = MemoryMailbox()
     harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()

@@ -21,6 +21,7 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.notification.notices import ClaimedNotice, NoticeFilter, NoticeStatus
 from veltrix.services.notification.admin_actions import AdminActionRunner
+from veltrix.services.notification.dispatcher import MAIL_ORDER_POLL_MS
 from veltrix.services.notification.stores import NotificationStores
 
 
@@ -109,7 +110,7 @@ async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
     assert await is_direct_mail_pending(harness)
     await harness.publish()
     await process.plan()
-    harness.clock.ms += limits.MAIL_ORDER_POLL_MS
+    harness.clock.ms += MAIL_ORDER_POLL_MS
     await process.dispatch()
     confirmation, direct = sorted(
         await harness.notices.search(NoticeFilter(), before=None, limit=3),
@@ -122,7 +123,7 @@ async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
 async def test_direct_mail_stops_waiting_if_the_earlier_fact_is_never_planned():
     harness, process = await plan_direct_mail_before_confirmation()
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX + 1):
-        harness.clock.ms += limits.MAIL_ORDER_POLL_MS
+        harness.clock.ms += MAIL_ORDER_POLL_MS
         await process.dispatch()
     assert not await is_direct_mail_pending(harness)
 

@@ -196,7 +196,7 @@ async def test_time_change_notifies_existing_registrations_but_a_limit_change_do
 
 
 async def test_interrupted_fan_out_resumes_without_duplicates(harness, monkeypatch):
-    monkeypatch.setattr("veltrix.domain.limits.FAN_OUT_PAGE", 2)
+    monkeypatch.setattr("veltrix.services.notification.fanout.FAN_OUT_PAGE", 2)
     event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=50),)))
     registrations = [await harness.register(event, f"P{number}") for number in range(7)]
     await harness.submit(CancelEvent(), event)

@@ -10,10 +10,10 @@ from tests.support.manual_clock import ManualClock
 from tests.support.notification.harness import NOW_MS
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
-from veltrix.services.notification.shared_clock import SharedClock
+from veltrix.services.notification.shared_clock import NOTICE_CLOCK_FRESH_S, SharedClock
 
 MINUTE_MS = 60_000
-SYNC_INTERVAL_MS = round(limits.NOTICE_CLOCK_FRESH_S * 1000)
+SYNC_INTERVAL_MS = round(NOTICE_CLOCK_FRESH_S * 1000)
 ROUND_TRIP_MAX_MS = round(limits.NOTICE_CLOCK_ANSWER_S * 1000)
 
 

@@ -27,8 +27,10 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
-from veltrix.services.notification.admin_actions import AdminActionRunner
+from veltrix.services.notification import admin_actions
+from veltrix.services.notification.admin_actions import ACTION_POLLS_PER_PROGRESS_READ, AdminActionRunner
 from veltrix.services.notification.circuit_breaker import CircuitBreakers
+from veltrix.services.notification.dispatcher import NOTICE_POLL_S
 
 pytestmark = pytest.mark.extended
 
@@ -132,12 +134,12 @@ async def test_an_idle_runner_rarely_reads_its_progress_and_finds_an_action_with
         webhooks.notification_settings, store, webhooks.components.dispatcher.clock, wake
     )
     running = asyncio.create_task(runner.run())
-    await asyncio.sleep((limits.ACTION_POLLS_PER_PROGRESS_READ + 1.5) * limits.ACTION_POLL_S)
+    await asyncio.sleep((ACTION_POLLS_PER_PROGRESS_READ + 1.5) * admin_actions.ACTION_POLL_S)
     assert store.progress.call_count == 2
     await webhooks.notification_settings.add_action(
         AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.notifications.clock.ms, target="ep_1")
     )
-    await asyncio.sleep(limits.ACTION_POLL_S)
+    await asyncio.sleep(admin_actions.ACTION_POLL_S)
     wake.assert_called_once()
     runner.stop()
     await running
@@ -149,7 +151,7 @@ async def test_a_failed_check_for_a_restore_is_repeated_with_the_next_poll():
     settings.counts.side_effect = [Unavailable("down"), DEFAULT]
     runner = AdminActionRunner(settings, webhooks.store, webhooks.components.dispatcher.clock, Mock())
     running = asyncio.create_task(runner.run())
-    await asyncio.sleep(5 * limits.ACTION_POLL_S)
+    await asyncio.sleep(5 * admin_actions.ACTION_POLL_S)
     runner.stop()
     await running
     assert settings.counts.call_count == 2
@@ -421,5 +423,5 @@ async def test_relay_outage_of_days_uses_no_attempts_and_loses_no_mail(monkeypat
         for delivery in await webhooks.store.search(NoticeFilter(channel="email"), before=None, limit=9)
     ] == [0] * 3
     await webhooks.dispatch(limits.RELAY_PAUSE_MAX_S)  # the probe
-    await webhooks.dispatch(limits.NOTICE_POLL_S)
+    await webhooks.dispatch(NOTICE_POLL_S)
     assert len(webhooks.notifications.mails()) == 3

@@ -10,6 +10,7 @@ import pytest
 from tests.support.draws import open_draw
 from tests.support.platform import running_platform
 from veltrix.domain import limits
+from veltrix.features.events.draw_worker import DRAW_LOAD_CHECKS, DRAW_POLL_S
 from veltrix.ports.errors import Unavailable
 
 LOAD_S = 4
@@ -83,7 +84,7 @@ async def test_a_draw_closes_without_an_announcement_in_the_end(monkeypatch):
     async with stopped_with_large_draws() as (platform, (draw,), _, _):
         draw.advance_clock(draw.closes_ms)
         await platform.start_processing()
-        await asyncio.sleep(limits.DRAW_LOAD_CHECKS * limits.DRAW_RETRY_S + LOAD_S + 1)
+        await asyncio.sleep(DRAW_LOAD_CHECKS * limits.DRAW_RETRY_S + LOAD_S + 1)
         assert (await draw.stored_event()).draw.entries == 2
 
 
@@ -95,5 +96,5 @@ async def test_a_draw_that_has_grown_large_stays_in_a_full_cache_and_closes_on_t
         await draw.enter("Bo")
         await platform.register(await platform.open_event())
         draw.advance_clock(draw.closes_ms)
-        await asyncio.sleep(limits.DRAW_POLL_S + 3)
+        await asyncio.sleep(DRAW_POLL_S + 3)
         assert (await draw.stored_event()).draw.entries == 2

@@ -148,7 +148,7 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
     """
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 0)
     monkeypatch.setattr(limits, "RELAY_PAGE", 3)
-    monkeypatch.setattr(limits, "RELAY_TIMES_MAX", times_max)
+    monkeypatch.setattr("veltrix.services.processing.relay.RELAY_TIMES_MAX", times_max)
     harness = ProcessingHarness()
     processor = await decide_registrations(harness)
     began_ms = harness.clock.ms

@@ -19,7 +19,7 @@ from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.failing_database import FailingDatabase
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.ticker import decide, status
-from veltrix.domain import commands, limits
+from veltrix.domain import commands
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
@@ -210,7 +210,7 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
 
 async def test_lagging_partition_is_skipped(monkeypatch: pytest.MonkeyPatch):
     """A confirmation of the hold may be among the undecided commands."""
-    monkeypatch.setattr(limits, "TICK_LAG_MAX", 3)
+    monkeypatch.setattr("veltrix.services.processing.ticker.TICK_LAG_MAX", 3)
     harness = ProcessingHarness()
     event, _ = await create_hold(harness)
     harness.clock.ms += 60_001

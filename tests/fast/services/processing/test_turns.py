@@ -5,8 +5,7 @@ import asyncio
 import pytest
 
 from tests.support.outages import in_simulated_time
-from veltrix.domain import limits
-from veltrix.services.processing.turns import Turns
+from veltrix.services.processing.turns import TURN_WAIT_S, Turns
 
 
 async def run_batch(turns, takes_s):
@@ -19,7 +18,7 @@ async def run_batch(turns, takes_s):
     return has_waited, waited_s
 
 
-@pytest.mark.parametrize(("first_s", "waits_s"), [(0.01, [0.01, 0.02]), (60, [limits.TURN_WAIT_S] * 2)])
+@pytest.mark.parametrize(("first_s", "waits_s"), [(0.01, [0.01, 0.02]), (60, [TURN_WAIT_S] * 2)])
 @in_simulated_time
 async def test_partitions_wait_for_each_other_but_not_for_a_stalled_one(first_s, waits_s):
     turns = Turns()

@@ -8,10 +8,9 @@ import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest, NoticeStoreAdapter
 from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, enqueue_notices, mails
-from veltrix.domain import limits
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.ports.notification.lanes import lane_priority
+from veltrix.ports.notification.lanes import NOTICE_BULK_EVERY, lane_priority
 from veltrix.ports.notification.notices import OVER_BUDGET, Notice, Notices, NoticeStatus
 
 
@@ -50,7 +49,7 @@ async def test_new_mail_is_next_at_any_point_of_an_announcement(
     notices: AdapterUnderTest[Notices], kind: str
 ):
     await enqueue_notices(notices.adapter, *mails("acme", "event_cancelled", 30))
-    for mail in mails("acme", kind, limits.NOTICE_BULK_EVERY, created_ms=900):
+    for mail in mails("acme", kind, NOTICE_BULK_EVERY, created_ms=900):
         await send(notices.adapter, claims=2)
         await enqueue_notices(notices.adapter, mail)
         assert await send(notices.adapter, claims=1) == [mail]
@@ -71,8 +70,8 @@ async def test_bulk_mail_of_each_organizer_advances_during_a_rush(notices: Adapt
     await enqueue_notices(
         notices.adapter, *mails("a", "message", 5), *mails("b", "reminder", 5), *mails("c", "confirmed", 50)
     )
-    sent = await send(notices.adapter, claims=3 * limits.NOTICE_BULK_EVERY)
-    tickets = "c" * (limits.NOTICE_BULK_EVERY - 1)
+    sent = await send(notices.adapter, claims=3 * NOTICE_BULK_EVERY)
+    tickets = "c" * (NOTICE_BULK_EVERY - 1)
     assert "".join(mail.organizer for mail in sent) == f"{tickets}a{tickets}b{tickets}a"
 
 

@@ -332,7 +332,7 @@ async def test_checker_pauses_after_counting_many_tickets(
     Pauses keep the load independent of event size.
     """
     await sell_tickets(checked_ledger)
-    monkeypatch.setattr(limits, "CHECK_SEATS_PER_S", 0.01)
+    monkeypatch.setattr("veltrix.observability.checker.CHECK_SEATS_PER_S", 0.01)
     checker = checked_ledger.checker()
     clock = ManualClock()
     checker.clock = clock

@@ -151,7 +151,7 @@ async def test_a_restart_sends_nothing_twice(stores):
 
 
 async def test_ordered_endpoint_gets_the_next_webhook_without_waiting_for_a_poll(stores, monkeypatch):
-    monkeypatch.setattr(limits, "NOTICE_POLL_S", 3_600.0)
+    monkeypatch.setattr("veltrix.services.notification.dispatcher.NOTICE_POLL_S", 3_600.0)
     async with fake_clock_receiver() as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url, ordered=True)
         await publish_three_registrations(harness)

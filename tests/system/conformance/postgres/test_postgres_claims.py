@@ -17,8 +17,8 @@ from tests.support.conformance.postgres_faults import superuser
 from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres.connections import Connection
 from veltrix.adapters.postgres.deliveries import NOTICE_COLUMNS
+from veltrix.adapters.postgres.notices import NOTICE_LISTING_ENTRIES_MAX, NOTICE_LISTING_REUSE_MS
 from veltrix.adapters.postgres.roles import NOTIFICATION
-from veltrix.domain import limits
 from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus
 
 CLAIM_OF_1_0_0 = f"""
@@ -91,7 +91,7 @@ async def test_claim_is_a_short_scan_with_plans_from_an_almost_empty_table(
 async def test_claims_share_one_pass_over_the_sent_mails_that_a_snapshot_keeps(
     store: CountingNotices, postgres_server: PostgresServer
 ):
-    sent_count = limits.NOTICE_LISTING_ENTRIES_MAX
+    sent_count = NOTICE_LISTING_ENTRIES_MAX
     backlog = mails("acme", "event_cancelled", sent_count + 500)
     (ticket,) = mails("other", "confirmed", 1)
     await enqueue_notices(store, *backlog)
@@ -107,7 +107,7 @@ async def test_claims_share_one_pass_over_the_sent_mails_that_a_snapshot_keeps(
             assert store.rows_read <= SHORT_SCAN
         assert [claim.notice for claim in claimed] == backlog[sent_count : sent_count + 21 * 8]
         await enqueue_notices(store, ticket)
-        (claim,) = await store.claim(now_ms + limits.NOTICE_LISTING_REUSE_MS, 1, LEASE_MS)
+        (claim,) = await store.claim(now_ms + NOTICE_LISTING_REUSE_MS, 1, LEASE_MS)
         assert claim.notice == ticket
 
 

@@ -25,7 +25,6 @@ from tests.support.payments.shop import online_shop
 from tests.support.series.date_changes import link_of
 from tests.support.series.priced_series import accepted, change_event
 from veltrix.adapters.isolation import Processes
-from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.features.invoices import attachments
 from veltrix.features.invoices.content import read_texts
@@ -69,7 +68,7 @@ async def test_mail_gets_the_pdf_or_a_link_if_rendering_fails():
 
 async def test_mail_gets_a_link_when_the_rendering_backlog_is_too_long(monkeypatch):
     """Tickets are more urgent than their invoices."""
-    monkeypatch.setattr(limits, "INVOICES_MAILED_S", 1.0)
+    monkeypatch.setattr("veltrix.features.invoices.attachments.INVOICES_MAILED_S", 1.0)
     async with invoicing_platform() as (platform, event):
         registration_id, order_link = await register_buyer(platform, event)
         await request_invoice(platform, order_link)

@@ -21,6 +21,7 @@ from tests.support.replica.advice import follow_advice
 from tests.support.replica.disaster import replicated_sale
 from tests.support.replica.machine import running_machine
 from tests.support.replica.storage import replica_settings, running_s3_server
+from veltrix.app.replica.upkeep import STAMP_S
 from veltrix.domain import limits
 
 
@@ -221,7 +222,7 @@ async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property)
             running_machine(Path(directory), s3.settings("one")) as machine,
         ):
             await machine.order(await machine.open_event(await machine.key()), 1)
-            await asyncio.sleep(limits.STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
+            await asyncio.sleep(STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
             samples = []
             for _ in range(3):
                 requests = s3.requests

@@ -20,10 +20,14 @@ def mail_host():
 
 @pytest.fixture(autouse=True)
 def _short_waits(monkeypatch):
-    for name in ("ACTION_POLL_S", "NOTICE_POLL_S", "JOB_POLL_S", "RELAY_PAUSE_MAX_S"):
-        monkeypatch.setattr(limits, name, 0.1)
-    monkeypatch.setattr(limits, "IMAP_POLL_MS", round(limits.RETRY_MIN_S * 1000) + 500)
-    monkeypatch.setattr(limits, "IMAP_REPORTS_PER_SESSION", 2)
+    monkeypatch.setattr("veltrix.services.notification.admin_actions.ACTION_POLL_S", 0.1)
+    monkeypatch.setattr("veltrix.services.notification.dispatcher.NOTICE_POLL_S", 0.1)
+    monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.1)
+    monkeypatch.setattr(limits, "RELAY_PAUSE_MAX_S", 0.1)
+    monkeypatch.setattr(
+        "veltrix.features.messaging.bounce_inboxes.IMAP_POLL_MS", round(limits.RETRY_MIN_S * 1000) + 500
+    )
+    monkeypatch.setattr("veltrix.adapters.smtp.inbox.IMAP_REPORTS_PER_SESSION", 2)
     monkeypatch.setattr("veltrix.services.notification.retry.delay_ms", lambda *_: 300)
 
 

@@ -38,6 +38,9 @@ from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, S3Stora
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
+_REPLICA_LOCK_S: Final = 3.0  # writers wait for a checkpoint; less than their busy timeout
+_REPLICA_SNAPSHOT_ROUND_S: Final = 300.0  # a WAL waits no longer for its snapshot to begin
+
 VERSION: Final = (0, 5, 10)
 # Patterns in Litestream's log. Compaction level 9 is a full snapshot, and level 1 merges recent uploads.
 _SNAPSHOT_BEGUN_OR_SKIPPED: Final = re.compile('msg=(snapshot|"no compaction".* level=9) ')
@@ -90,12 +93,12 @@ class GuardedCheckpoints(Checkpoints):
         begins, but only its stack traces reliably show that it has ended.
         """
         # Find the last snapshot time (startup or midnight UTC) before a lock taken now would be released.
-        # If that snapshot has not begun, keep expecting it for `REPLICA_SNAPSHOT_ROUND_S`.
-        lock_deadline_s = time.time() + limits.REPLICA_LOCK_S
+        # If that snapshot has not begun, keep expecting it for `_REPLICA_SNAPSHOT_ROUND_S`.
+        lock_deadline_s = time.time() + _REPLICA_LOCK_S
         due_s = max(self._started_s, lock_deadline_s - lock_deadline_s % limits.REPLICA_SNAPSHOT_S)
         if (
             self._last_snapshot_at_s.get(name, 0) < due_s
-            and lock_deadline_s < due_s + limits.REPLICA_SNAPSHOT_ROUND_S
+            and lock_deadline_s < due_s + _REPLICA_SNAPSHOT_ROUND_S
         ):
             return True
         return b"Snapshot" in daemon.request("/debug/pprof/goroutine?debug=1", None, limits.REPLICA_REQUEST_S)
@@ -111,7 +114,7 @@ class GuardedCheckpoints(Checkpoints):
         writer.execute("BEGIN IMMEDIATE")
         try:
             self._readers[name].execute("ROLLBACK")
-            daemon.capture(self._files[name].path, limits.REPLICA_LOCK_S)
+            daemon.capture(self._files[name].path, _REPLICA_LOCK_S)
         finally:
             self._begin_read_transaction(name)
             writer.execute("ROLLBACK")

@@ -26,6 +26,12 @@ from veltrix.adapters.sqlite.uploaded_files import FILES, stored_names
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
+REPLICA_RETRY_S: Final = 3.0
+_REPLICA_RETRY_MAX_S: Final = 300.0
+_REPLICA_FENCE_S: Final = 3.0  # a server looks for its successor so soon after a change
+_REPLICA_IDLE_FENCE_S: Final = 60.0
+_REPLICA_STOP_S: Final = 20.0
+
 _LEDGER: Final = "ledger.db"
 _DOCUMENTS: Final = "documents.db"
 
@@ -55,9 +61,9 @@ class Replicator:
         threading.Thread(target=self._maintain, name="replica-maintenance", daemon=True).start()
 
     def stop(self) -> None:
-        """Stop after a final upload, waiting at most `limits.REPLICA_STOP_S`."""
+        """Stop after a final upload, waiting at most `_REPLICA_STOP_S`."""
         self._stopping.set()
-        self._thread.join(limits.REPLICA_STOP_S)
+        self._thread.join(_REPLICA_STOP_S)
         self._abandoned = True
         self._replica.close()
         remove_trial_copy(self._replica.directory)
@@ -83,15 +89,15 @@ class Replicator:
                 status.expiry_error = str(error)
 
     def _run(self) -> None:
-        backoff_s = limits.REPLICA_RETRY_S
+        backoff_s = REPLICA_RETRY_S
         while not self._stopping.is_set():
             began_s = time.monotonic()
-            pause_s = limits.REPLICA_RETRY_S
+            pause_s = REPLICA_RETRY_S
             try:
                 session = self._next_session()
                 # Failing sessions back off, because each of them uploads a full copy.
                 pause_s = backoff_s
-                backoff_s = min(2 * backoff_s, limits.REPLICA_RETRY_MAX_S)
+                backoff_s = min(2 * backoff_s, _REPLICA_RETRY_MAX_S)
                 with ExitStack() as stack:
                     self._replicate(_Uploader(self._replica, session, stack))
             except Superseded as superseded:
@@ -102,8 +108,8 @@ class Replicator:
             except (PortError, sqlite3.Error, OSError) as error:
                 self.status.error = str(error)
             self.first_round_done.set()
-            if time.monotonic() - began_s > limits.REPLICA_RETRY_MAX_S:
-                pause_s = backoff_s = limits.REPLICA_RETRY_S
+            if time.monotonic() - began_s > _REPLICA_RETRY_MAX_S:
+                pause_s = backoff_s = REPLICA_RETRY_S
             self._stopping.wait(pause_s)
 
     def _next_session(self) -> Session:
@@ -216,7 +222,7 @@ class _Uploader:
                 if self._is_published and self.session not in sessions:
                     raise Mismatch(f"the replica has disappeared from {storage.url}")
         if is_due:
-            self._ownership_check_due_s = time.monotonic() + limits.REPLICA_IDLE_FENCE_S
+            self._ownership_check_due_s = time.monotonic() + _REPLICA_IDLE_FENCE_S
 
     def _upload_databases(self, now_ms: int, *, is_last: bool) -> None:
         """Upload the changed databases, and then the log with the manifest.
@@ -234,7 +240,7 @@ class _Uploader:
             self._ledger_due_s = time.monotonic() + limits.REPLICA_LEDGER_SYNC_S
         if self.transactions != self._manifest_transactions or self._has_changed(LOG):
             self._ownership_check_due_s = min(
-                self._ownership_check_due_s, time.monotonic() + limits.REPLICA_FENCE_S
+                self._ownership_check_due_s, time.monotonic() + _REPLICA_FENCE_S
             )
             write_manifest(self._paths[LOG], Manifest(now_ms, self.transactions))
             self._upload(LOG)

@@ -20,11 +20,12 @@ from typing import IO, TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from veltrix.adapters.sqlite.durable_files import write_durably
-from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
 if TYPE_CHECKING:
     from paramiko import SFTPClient
+
+_REPLICA_SILENCE_S: Final = 10.0  # then the storage counts as unreachable
 
 _DISK_MARKER: Final = "veltrix-replica"
 _BUCKET_AT_PROVIDER: Final = re.compile(
@@ -196,7 +197,7 @@ class SftpStorage(Storage):
         host_key = re.search(r"(\S+)\s+(AAAA\S+)", self._login["host-key"] or "")
         if host_key is None:
             raise Unavailable("host_key is not a public key; copy a line from ssh-keyscan")
-        connection = create_connection((url.hostname, url.port or 22), limits.REPLICA_SILENCE_S)
+        connection = create_connection((url.hostname, url.port or 22), _REPLICA_SILENCE_S)
         transport = self._connection.enter_context(closing(Transport(connection)))
         self._connection.callback(_disconnect, connection)
         transport.connect(
@@ -205,8 +206,8 @@ class SftpStorage(Storage):
             self._login["password"],
             PKey.from_path(key_file) if key_file else None,
         )
-        channel = transport.open_session(timeout=limits.REPLICA_SILENCE_S)
-        channel.settimeout(limits.REPLICA_SILENCE_S)
+        channel = transport.open_session(timeout=_REPLICA_SILENCE_S)
+        channel.settimeout(_REPLICA_SILENCE_S)
         channel.invoke_subsystem("sftp")
         return SFTPClient(channel)
 
@@ -273,8 +274,8 @@ class S3Storage(Storage):
             aws_access_key_id=self._login["access-key-id"],
             aws_secret_access_key=self._login["secret-access-key"],
             config=Config(
-                connect_timeout=limits.REPLICA_SILENCE_S,
-                read_timeout=limits.REPLICA_SILENCE_S,
+                connect_timeout=_REPLICA_SILENCE_S,
+                read_timeout=_REPLICA_SILENCE_S,
                 retries={"total_max_attempts": 2},
                 request_checksum_calculation="when_required",
                 response_checksum_validation="when_required",

@@ -7,11 +7,10 @@ from collections import defaultdict
 from contextlib import suppress
 from itertools import islice
 from statistics import fmean
-from typing import BinaryIO
+from typing import BinaryIO, Final
 
 import msgspec
 
-from veltrix.domain import limits
 from veltrix.features.imports.parsing.list_reader import read_rows
 from veltrix.features.imports.parsing.reader_protocol import ReadOptions
 from veltrix.features.imports.parsing.seat_lists import FileRow, SeatSheet, heading_score
@@ -20,6 +19,8 @@ from veltrix.features.imports.parsing.seat_words import row_name, split_label, t
 from veltrix.foundation.spreadsheets.csv_reader import decode
 from veltrix.foundation.spreadsheets.file_overview import FileReport, ReaderFault, SeenColumn, UnreadableFile
 from veltrix.foundation.spreadsheets.workbook_reader import is_workbook
+
+_PLAN_UNUSED_CELLS_LISTED: Final = 500  # of an imported seating plan
 
 
 class FilePlan(msgspec.Struct):
@@ -87,7 +88,7 @@ def _read_sheet(raw: bytes, options: ReadOptions, plan: FilePlan) -> None:
         plan.rows = sheet.read(options.columns)
     finally:
         plan.columns, plan.unused_sheets = sheet.columns, file.other_sheets
-    plan.unused_cells = dict(islice(sheet.unused.items(), limits.PLAN_UNUSED_CELLS_LISTED))
+    plan.unused_cells = dict(islice(sheet.unused.items(), _PLAN_UNUSED_CELLS_LISTED))
 
 
 def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:

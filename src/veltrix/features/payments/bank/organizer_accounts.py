@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from math import inf
+from typing import Final
 
 from cachetools import LRUCache
 
-from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.ports.event_query import EventQuery, EventTrait
 from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+
+_OWN_ACCOUNTS_FRESH_S: Final = 30
+"""How long a process caches the bank accounts of an organizer's events."""
+_OWN_ACCOUNTS_CACHED_MAX: Final = 1_000
+"""The number of organizers whose bank accounts are cached."""
 
 
 def organizer_iban(event: Event) -> str:
@@ -26,12 +31,12 @@ class OrganizerAccounts:
     def __init__(self, queries: Queries, clock: Clock) -> None:
         self._queries = queries
         self._clock = clock
-        self._cache: LRUCache[str, tuple[float, frozenset[str]]] = LRUCache(limits.OWN_ACCOUNTS_CACHED_MAX)
+        self._cache: LRUCache[str, tuple[float, frozenset[str]]] = LRUCache(_OWN_ACCOUNTS_CACHED_MAX)
 
     async def ibans(self, event: Event) -> frozenset[str]:
         """Return the organizer's IBANs.
 
-        Those of other events are cached for `limits.OWN_ACCOUNTS_FRESH_S`.
+        Those of other events are cached for `_OWN_ACCOUNTS_FRESH_S`.
         """
         until_s, ibans = self._cache.get(event.organizer, (-inf, frozenset[str]()))
         if until_s <= self._clock.monotonic_s():
@@ -41,5 +46,5 @@ class OrganizerAccounts:
     async def refresh(self, organizer: str) -> frozenset[str]:
         query = EventQuery(organizer, having=EventTrait.BANK_ACCOUNT, distinct=True)
         ibans = frozenset([organizer_iban(view.event) async for view in find_events(self._queries, query)])
-        self._cache[organizer] = self._clock.monotonic_s() + limits.OWN_ACCOUNTS_FRESH_S, ibans
+        self._cache[organizer] = self._clock.monotonic_s() + _OWN_ACCOUNTS_FRESH_S, ibans
         return ibans

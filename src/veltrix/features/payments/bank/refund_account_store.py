@@ -31,6 +31,8 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 
+_ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
+
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
@@ -152,7 +154,7 @@ class RefundAccountStore:
     ) -> bool:
         """Store an order's account, keeping the last few as history. Return False if the payer was erased."""
         while True:  # repeats if a concurrent writer took the same number
-            history = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
+            history = await self._entered.page(organizer, _ENTERED_ACCOUNTS_KEPT, about=order)
             number = int(history[0].id.rpartition("/")[2]) + 1 if history else 1
             record_id = f"{order}/{number}"
             content = await self._encrypt(entered, key_id, organizer, record_id)
@@ -161,7 +163,7 @@ class RefundAccountStore:
             at_ms = max(now_ms, history[0].document.created_ms + 1) if history else now_ms
             record = self._entered.new(organizer, record_id, _Encrypted(key_id, content), at_ms, about=order)
             if all(await self._entered.add(record)):
-                for oldest in history[limits.ENTERED_ACCOUNTS_KEPT - 1 :]:
+                for oldest in history[_ENTERED_ACCOUNTS_KEPT - 1 :]:
                     await self._entered.remove(organizer, oldest.id)
                 return True
 
@@ -172,7 +174,7 @@ class RefundAccountStore:
         return {record.document.about: accounts[record.id] for record in records if record.id in accounts}
 
     async def all_entered(self, organizer: str, order: str) -> list[EnteredAccount]:
-        records = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
+        records = await self._entered.page(organizer, _ENTERED_ACCOUNTS_KEPT, about=order)
         return list((await self._decrypt_records(records, EnteredAccount)).values())
 
     async def save_returned(
@@ -213,7 +215,7 @@ class RefundAccountStore:
             record
             for order, key_id in key_ids.items()
             if key_id in keys
-            for record in await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
+            for record in await self._entered.page(organizer, _ENTERED_ACCOUNTS_KEPT, about=order)
         ]
         accounts = await self._decrypt_records(records, EnteredAccount)
         return [

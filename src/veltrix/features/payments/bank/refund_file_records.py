@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -22,6 +22,8 @@ from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.documents import Documents
 from veltrix.ports.paging import rows_of
 from veltrix.ports.system import Entropy
+
+_REFUND_FILES_PER_READ: Final = 20
 
 
 class FileState(StrEnum):
@@ -125,7 +127,7 @@ class RefundFileStore:
 
     async def created_since(self, organizer: str, since_ms: int) -> AsyncIterator[Record[RefundFile]]:
         """Yield the files in any state, newest first."""
-        async for record in rows_of(self.records.pages(organizer, size=limits.REFUND_FILES_PER_READ)):
+        async for record in rows_of(self.records.pages(organizer, size=_REFUND_FILES_PER_READ)):
             if record.document.created_ms < since_ms:
                 return
             yield record

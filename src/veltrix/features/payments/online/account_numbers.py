@@ -5,8 +5,8 @@ account when its API key is replaced.
 from __future__ import annotations
 
 from contextlib import suppress
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.payments.online.records import payment_records
 from veltrix.foundation.records.store import RecordStore
@@ -14,6 +14,8 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount
 from veltrix.ports.system import Entropy
+
+_ACCOUNT_PAYMENTS_TRIED: Final = 5  # to tell whether a new key belongs to a known account
 
 
 def live_account_id(provider: str, number: int) -> str:
@@ -80,6 +82,6 @@ class AccountNumbers:
                     await provider.look(credentials, payment.provider_id)
                     return True
                 refusals += 1
-                if refusals == limits.ACCOUNT_PAYMENTS_TRIED:
+                if refusals == _ACCOUNT_PAYMENTS_TRIED:
                     break
         return not refusals

@@ -84,6 +84,9 @@ _TAKEOVER_ROUNDS: Final = 8
 """The most steps that `take_over` runs after a restore to match a payment's refunds with the provider's."""
 _OPEN_COMMAND_TIMEOUT_MS: Final = 60_000
 """How long a new payment waits for its `OpenPayment` command to be accepted, before it is discarded."""
+PAYER_TAKES_OVER_S: Final = 2.5  # then a waiting payer's request may claim a payment from its owner
+_PAYER_POLL_S: Final = 0.25  # between that request's reads of the payment
+_PAYMENT_INPUTS_FRESH_S: Final = 1.0  # after its claim, a payment's step uses what the request has read
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
 """Sends the command that begins a payment, and may return its outcome. Raises `Problem` if it is refused."""
@@ -241,18 +244,18 @@ class OnlinePayments:
 
         A waiting payer thus ends the backoff after an outage. A busy provider's queue is not bypassed.
         """
-        for _ in range(round(limits.PAYER_TAKES_OVER_S / limits.PAYER_POLL_S) + 1):
+        for _ in range(round(PAYER_TAKES_OVER_S / _PAYER_POLL_S) + 1):
             if record.value.stage is not Stage.WAITING or self.is_provider_busy(record):
                 break
             if claimed := await self._claim_for_payer(record):
                 return await self._open_or_queue(claimed, NO_INPUTS)
-            await asyncio.sleep(limits.PAYER_POLL_S)
+            await asyncio.sleep(_PAYER_POLL_S)
             record = await self.records.reload(record)
         return record
 
     async def _claim_for_payer(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
         """Lease a waiting payment, unless its owner may still be alive. Workers wait much longer for that."""
-        has_owner = was_claimed_within(record, limits.PAYER_TAKES_OVER_S, self._ports.clock.now_ms())
+        has_owner = was_claimed_within(record, PAYER_TAKES_OVER_S, self._ports.clock.now_ms())
         return None if has_owner or record.value.stage is not Stage.WAITING else await self.work.claim(record)
 
     async def _open_or_queue(
@@ -393,7 +396,7 @@ class OnlinePayments:
         return record if self._has_new_lease(record) else await self.records.reload(record)
 
     def _has_new_lease(self, record: Record[PaymentRecord]) -> bool:
-        return was_claimed_within(record, limits.PAYMENT_INPUTS_FRESH_S, self._ports.clock.now_ms())
+        return was_claimed_within(record, _PAYMENT_INPUTS_FRESH_S, self._ports.clock.now_ms())
 
     async def _process_paid(
         self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount

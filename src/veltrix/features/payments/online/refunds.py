@@ -52,6 +52,8 @@ from veltrix.ports.system import Clock
 _log = get_logger("registration")
 
 _RETRY_DELAY_MS: Final = 2_000
+_PAYMENT_UNSETTLED_POLL_DAYS: Final = 2  # with a dispute, or a refund that waits for balance
+_REFUND_GATHER_MS: Final = 3_000  # the wait to combine refunds for several dates of one payment
 _LEASE_MS: Final = round(limits.WORK_LEASE_S * 1000)
 _CHARGED_BACK: Final = "the bank has taken the money back"
 
@@ -139,7 +141,7 @@ class OnlineRefundProcessor:
         can_finish = may_send and not _unsent_refunds(draft.value) and not draft.value.refunds_unread
         if can_finish and (owed := await self._owed_after_failures(draft, shares)) is not None:
             if self._should_wait_to_combine(draft.value, shares, owed):
-                return await self._save_and_schedule(draft, limits.REFUND_GATHER_MS) or record, False
+                return await self._save_and_schedule(draft, _REFUND_GATHER_MS) or record, False
             if added_count := self._request_owed(draft, shares, owed):
                 if (stored := await self._save_and_schedule(draft, due_in_ms=0)) is None:
                     return record, False
@@ -199,7 +201,7 @@ class OnlineRefundProcessor:
         if pause_ms > limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS and not is_unsettled:
             return 0
         if is_unsettled:
-            pause_ms = min(pause_ms, limits.PAYMENT_UNSETTLED_POLL_DAYS * limits.DAY_MS)
+            pause_ms = min(pause_ms, _PAYMENT_UNSETTLED_POLL_DAYS * limits.DAY_MS)
         pause_ms = max(pause_ms, limits.DAY_MS)
         # The last 16 bits of the id give a stable jitter fraction between 0 and 1.
         return now_ms + pause_ms + (int(record.id[-4:], 16) * pause_ms >> 16)
@@ -321,7 +323,7 @@ class OnlineRefundProcessor:
         if not _may_combine(payment, shares, owed):
             return False
         changed_ms = max(share.registration.changed_ms for share in shares.values())
-        return abs(self._clock.now_ms() - changed_ms) < limits.REFUND_GATHER_MS and any(
+        return abs(self._clock.now_ms() - changed_ms) < _REFUND_GATHER_MS and any(
             share.unsent_minor and registration_id not in owed for registration_id, share in shares.items()
         )
 

@@ -9,15 +9,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from typing import Final
 from weakref import WeakValueDictionary
 
-from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.features.payments.online.records import PaymentRecord, Stage
 from veltrix.features.payments.online.throttle import ProviderThrottle
 from veltrix.foundation.jobs.due_work import DueWork, was_claimed_within
 from veltrix.foundation.records.store import Record
 from veltrix.ports.system import Clock
+
+_REQUESTED_POLL_PAUSE_S: Final = 1.0  # between two polls of one payment that visitors cause
+_CONFIRMATION_PAUSES_S: Final = (0.5, 0.5, 0.5)  # if a buyer returns just after the webhook
+_WEBHOOK_GRACE_S: Final = 0.05  # if a buyer returns before the webhook
+REQUESTED_POLLS_QUEUE_S: Final = 1.0  # how much of the provider's time such polls may fill
 
 _PaymentUpdate = Callable[[Record[PaymentRecord]], Awaitable[Record[PaymentRecord]]]
 
@@ -58,7 +63,7 @@ class RequestedPolls:
         if not (payment.dates or payment.transferred or payment.return_url):
             credit = self._credits.setdefault(record.id, credit)
         if not (payment.had_webhook or payment.looked_ms):  # the webhook often comes at the same moment
-            await asyncio.sleep(limits.WEBHOOK_GRACE_S)
+            await asyncio.sleep(_WEBHOOK_GRACE_S)
             record = await self._reload(record)
             if record.value.stage is not payment.stage:
                 return record
@@ -81,14 +86,14 @@ class RequestedPolls:
             await ended.wait()
             return await self._reload(record)
         expected_wait_s = max(throttle.wait_s, len(pending) / throttle.requests_per_s)
-        if expected_wait_s > limits.REQUESTED_POLLS_QUEUE_S:
+        if expected_wait_s > REQUESTED_POLLS_QUEUE_S:
             return record
         ended = pending[record.id] = asyncio.Event()
         try:
             since_last_poll_s = (self._clock.now_ms() - record.value.looked_ms) / 1000
-            pause_s = limits.REQUESTED_POLL_PAUSE_S - since_last_poll_s
+            pause_s = _REQUESTED_POLL_PAUSE_S - since_last_poll_s
             if record.value.stage is Stage.OPEN and pause_s > 0:
-                await asyncio.sleep(min(pause_s, limits.REQUESTED_POLL_PAUSE_S))
+                await asyncio.sleep(min(pause_s, _REQUESTED_POLL_PAUSE_S))
                 record = await self._reload(record)
             return await self._advance(record)
         finally:
@@ -99,14 +104,14 @@ class RequestedPolls:
         """Whether a worker is about to poll. After an outage, the worker has given up or backs off."""
         now_ms = self._clock.now_ms()
         is_due = record.document.due_ms <= now_ms
-        return is_due or was_claimed_within(record, sum(limits.CONFIRMATION_PAUSES_S), now_ms)
+        return is_due or was_claimed_within(record, sum(_CONFIRMATION_PAUSES_S), now_ms)
 
     async def _await_worker(
         self, record: Record[PaymentRecord], credit: asyncio.Future[None]
     ) -> Record[PaymentRecord]:
         """Wait briefly for the worker that a webhook has started, in this process or in another one."""
         step = self._work.running_step(record) or credit
-        for pause_s in limits.CONFIRMATION_PAUSES_S:
+        for pause_s in _CONFIRMATION_PAUSES_S:
             await asyncio.wait([credit, step], timeout=pause_s, return_when=asyncio.FIRST_COMPLETED)
             if credit.done():
                 break

@@ -53,12 +53,15 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
+_COMPARISON_REPEAT_MIN_S: Final = 300  # after a restore, while forgotten checkouts may be open; then doubled
+
 _RETURN_URL: Final = re.compile(r"/(r|pay)/([^/]+)/paid(?:\?lang=([\w-]+))?(?:[?&]payment=\w+)?$")
 """The pattern of a return URL.
 
 Its groups are the page (`pay` at the door), the signed link and the language.
 """
-_MAX_CHECKOUT_LIFETIME_MS: Final = limits.CHECKOUT_OPEN_DAYS_MAX * limits.DAY_MS
+_MAX_CHECKOUT_LIFETIME_MS: Final = 15 * limits.DAY_MS
+"""That of a bank transfer at Mollie. Cards and wallets take at most three days."""
 
 
 class CheckoutOrigin(NamedTuple):
@@ -142,7 +145,7 @@ class PaymentTakeover:
                 True,
                 comparison.until_ms - _MAX_CHECKOUT_LIFETIME_MS,
             )
-            due_ms += max(limits.COMPARISON_REPEAT_MIN_S * 1000, now_ms - comparison.until_ms)
+            due_ms += max(_COMPARISON_REPEAT_MIN_S * 1000, now_ms - comparison.until_ms)
         return await self._store.comparisons.change(record, comparison, due_ms=due_ms) or record
 
     async def assign_to_registration(

@@ -29,6 +29,7 @@ from veltrix.ports.system import Entropy
 
 # Only the query for due records spans all organizers. With this time, it returns every scheduled record.
 _END_OF_TIME_MS: Final = 2**62
+_UNACCOUNTED_LISTED_MAX: Final = 100_000  # for operators, of all organizers
 
 
 class UnaccountedKind(StrEnum):
@@ -215,7 +216,7 @@ class UnaccountedStore:
         The refunded tickets of one payment form a group, which is settled together. Other items stand alone.
         """
         if organizer is None:
-            records = list(await self.current.due(_END_OF_TIME_MS, limits.UNACCOUNTED_LISTED_MAX))
+            records = list(await self.current.due(_END_OF_TIME_MS, _UNACCOUNTED_LISTED_MAX))
         else:
             records = await self.all_current(organizer)
         records.sort(key=lambda record: (record.value.at_ms, record.id))

@@ -28,7 +28,7 @@ from veltrix.ports.errors import OutcomeUnknown, Rejected
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
 from veltrix.ports.registration import Ports
 
-_POLL_AFTER_REFUND_MS: Final = limits.UNACCOUNTED_REFUND_FOLLOWED_DAYS * limits.DAY_MS
+_POLL_AFTER_REFUND_MS: Final = 45 * limits.DAY_MS
 """How long a refunded payment is still polled, because its refund may yet fail."""
 
 

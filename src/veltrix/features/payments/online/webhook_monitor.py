@@ -21,6 +21,8 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
+WEBHOOK_REFUSAL_PERIOD_MS: Final = 900_000  # one warning for each organizer
+
 _KIND: Final = "refused_webhook"
 """An organizer has one empty document for each period with refusals, which limits writes and log lines."""
 PAYMENT_ID: Final = re.compile(PAYMENT_ID_PREFIX.encode() + rb"[0-9a-f]{32}")
@@ -50,7 +52,7 @@ class WebhookMonitor:
         self._meters.provider_webhook("junk")
 
     async def forget_refusals(self, organizer: str) -> None:
-        period = self._clock.now_ms() // limits.WEBHOOK_REFUSAL_PERIOD_MS
+        period = self._clock.now_ms() // WEBHOOK_REFUSAL_PERIOD_MS
         for unexpired in (period - 1, period):
             await self._documents.remove(organizer, _KIND, str(unexpired))
 
@@ -69,9 +71,9 @@ class WebhookMonitor:
             return False
         self._meters.provider_webhook("refused")
         now_ms = self._clock.now_ms()
-        period = now_ms // limits.WEBHOOK_REFUSAL_PERIOD_MS
+        period = now_ms // WEBHOOK_REFUSAL_PERIOD_MS
         # Keep the document until the end of the next period.
-        expires_ms = (period + 2) * limits.WEBHOOK_REFUSAL_PERIOD_MS
+        expires_ms = (period + 2) * WEBHOOK_REFUSAL_PERIOD_MS
         (added,) = await self._documents.add(
             [Document(organizer, _KIND, str(period), b"", now_ms, due_ms=now_ms, expires_ms=expires_ms)]
         )

@@ -58,6 +58,8 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
+
+_STREAM_FACTS_KEPT: Final = 512  # the latest facts that a stream keeps in memory
 _encoder = msgspec.json.Encoder()
 
 _PAGE_SIZE: Final = 500
@@ -124,7 +126,7 @@ class EventFactCache(RecentFactsCache):
             return
         self._facts.append((numbered.seq, self.encode(numbered)))
         self.last = max(self.last, numbered.seq)
-        if len(self._facts) > limits.STREAM_FACTS_KEPT:
+        if len(self._facts) > _STREAM_FACTS_KEPT:
             self.floor = self._facts.popleft()[0]
 
     def reset(self) -> None:

@@ -33,6 +33,9 @@ from veltrix.ports.order_rows import (
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 
+ORDER_ROWS_BACKLOG_FACTS: Final = 2_500  # if more facts wait, a small event is read from the ledger
+ORDER_ROWS_SCANNED_MAX: Final = 3_000  # an event with fewer registrations is small
+
 _NEEDS_ATTENTION: Final = Label.REFUND_OWED | Label.REFUND_ELSEWHERE | Label.CANCELLED_DAY | Label.MONEY_KEPT
 """The orders that cause tasks even after their event is over."""
 
@@ -132,7 +135,7 @@ class OrderRows:
     async def try_catch_up(self, partitions: Sequence[int] = ()) -> bool:
         """Bring the rows up to date. Return False if they are far behind, or cannot be written."""
         try:
-            return await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions)
+            return await self.writer.catch_up_if_near(ORDER_ROWS_BACKLOG_FACTS, partitions)
         except PortError:
             return False
 
@@ -140,7 +143,7 @@ class OrderRows:
         """Bring the event's rows up to date, or else return its orders from the ledger."""
         partitions = [partition_of(event)]
         try:
-            if not await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions):
+            if not await self.writer.catch_up_if_near(ORDER_ROWS_BACKLOG_FACTS, partitions):
                 if scanned := await self._scan_if_small(event):
                     return scanned
                 await self.writer.catch_up(partitions)
@@ -185,7 +188,7 @@ class OrderRows:
         return _StoredOrders(await self._store.totals(event), self._store, self._queries, event)
 
     async def _scan_if_small(self, event: str) -> EventOrders | None:
-        limit = limits.ORDER_ROWS_SCANNED_MAX
+        limit = ORDER_ROWS_SCANNED_MAX
         if (await self._stored(event)).count(Label.ORDER) >= limit:
             return None
         scanned = await self._scan(event, limit)

@@ -11,6 +11,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
@@ -28,6 +29,8 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
+
+_ORDER_ROWS_VAULT_WAIT_S: Final = 0.25  # then rows are written without their search texts
 
 EncryptTexts = Callable[[Sequence[Registration]], Awaitable[list[StoredText]]]
 
@@ -116,7 +119,7 @@ class OrderRowWriter(FactReader[int]):
         texts = []
         if self._encrypt_texts is not None:
             with suppress(PortError, TimeoutError):
-                async with asyncio.timeout(limits.ORDER_ROWS_VAULT_WAIT_S):
+                async with asyncio.timeout(_ORDER_ROWS_VAULT_WAIT_S):
                     for start in range(0, len(orders), limits.ORDER_ROWS_PAGE):
                         texts += await self._encrypt_texts(orders[start : start + limits.ORDER_ROWS_PAGE])
                         await yield_to_event_loop()

@@ -61,6 +61,9 @@ from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 
+_SHOWN_TOTAL_MAX_MINOR: Final = 10**15  # above any order, and exact in JSON
+_BOOKING_ATTEMPTS_MAX: Final = 20  # of one request, if seats become free again after each refusal
+
 ROUTE: Final = "POST /v1/bookings"
 _FAILED_STAGES: Final = frozenset({BookingStage.RELEASING, BookingStage.RELEASED})
 _RETRIED_REFUSALS: Final = frozenset({Refusal.FULL, Refusal.WAITLIST_FULL, FENCED})
@@ -77,7 +80,7 @@ class DateIn(msgspec.Struct, forbid_unknown_fields=True):
     answers: Answers = {}
     form_version: FormVersion | None = None
     access_code: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
-    max_total_minor: Annotated[int, Meta(ge=0, le=limits.SHOWN_TOTAL_MAX_MINOR)] | UnsetType = UNSET
+    max_total_minor: Annotated[int, Meta(ge=0, le=_SHOWN_TOTAL_MAX_MINOR)] | UnsetType = UNSET
 
 
 class BookingBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -196,7 +199,7 @@ class BookingOperations:
             )
             if record.value.stage not in _FAILED_STAGES:
                 return record
-            if attempt < limits.BOOKING_ATTEMPTS_MAX:
+            if attempt < _BOOKING_ATTEMPTS_MAX:
                 record = await self._decide_retry(record, cached_events, body, until_s)
             if not record.value.retried:
                 for occurrence, cached in zip(record.value.dates, cached_events, strict=False):
@@ -208,7 +211,7 @@ class BookingOperations:
 
     async def has_booking(self, organizer: str, identity: RequestIdentity) -> bool:
         """Whether a request with this identity has a booking that has not failed."""
-        for attempt in range(1, limits.BOOKING_ATTEMPTS_MAX + 1):
+        for attempt in range(1, _BOOKING_ATTEMPTS_MAX + 1):
             booking_id = _booking_id(organizer, _identity_of_attempt(identity, attempt))
             record = await self._coordinator.records.get(organizer, booking_id)
             if record is None or not record.value.retried:

@@ -17,6 +17,8 @@ from veltrix.ops.setup.cluster_files.credentials import Files
 from veltrix.ops.setup.cluster_files.generator import TEMPLATES, Generator
 from veltrix.ops.setup.cluster_files.topology import Node
 
+_PLANNED_STOP_ANNOUNCEMENT_S: Final = 1.0  # how long a stopping primary waits for etcd
+
 CONFIGURATION: Final = "early-failover.yml"
 LAUNCHER: Final = "run_patroni.py"
 HOOK: Final = "pre_promote.py"
@@ -38,5 +40,5 @@ def add_files(files: Files, generator: Generator, node: Node, python: Path, sile
             keys=keys,
             directory=str(generator.state_directory(node)),
             timeout_s=limits.FENCE_HOOK_TIMEOUT_S,
-            announcement_s=limits.PLANNED_STOP_ANNOUNCEMENT_S,
+            announcement_s=_PLANNED_STOP_ANNOUNCEMENT_S,
         )

@@ -16,6 +16,8 @@ from veltrix.adapters.sqlite.litestream.program import VERSION
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
+_LITESTREAM_ARCHIVE_MAX_BYTES: Final = 128 * 1024 * 1024
+
 RELEASE: Final = ".".join(map(str, VERSION))
 URL: Final = f"https://github.com/benbjohnson/litestream/releases/download/v{RELEASE}"
 ARCHIVES: Final = {
@@ -34,7 +36,7 @@ def install_litestream(target: Path) -> None:
     url = f"{URL}/litestream-{RELEASE}-linux-{architecture}.tar.gz"
     try:
         with urlopen(url, timeout=limits.REPLICA_REQUEST_S) as response:  # noqa: S310 - a constant URL
-            content = response.read(limits.LITESTREAM_ARCHIVE_MAX_BYTES)
+            content = response.read(_LITESTREAM_ARCHIVE_MAX_BYTES)
     except (OSError, HTTPException) as error:
         raise Unavailable(f"{url} cannot be downloaded ({error}); {_REMEDY}") from error
     if sha256(content).hexdigest() != checksum:

@@ -42,6 +42,8 @@ from veltrix.ports.access import Access
 from veltrix.ports.members import Member, Role, SignIn
 from veltrix.ports.queries import Queries
 
+_ORGANIZERS_OFFERED_MAX: Final = 50  # existing organizers that the first member can choose from
+
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
 """The values of `Sec-Fetch-Site` for requests that no other site has triggered."""
 
@@ -176,9 +178,9 @@ class SignInPages(PageGroup):
     async def _organizers(self) -> list[str]:
         """Return the organizers that already have events or API keys, for the first owner to choose from."""
         with_keys = {key.organizer for key in await self._access.keys()}
-        with_events = await self._queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
+        with_events = await self._queries.organizers(_ORGANIZERS_OFFERED_MAX)
         names = [*with_events, *sorted(with_keys - {*with_events})]
-        return [name for name in names if name not in RESERVED_ORGANIZERS][: limits.ORGANIZERS_OFFERED_MAX]
+        return [name for name in names if name not in RESERVED_ORGANIZERS][:_ORGANIZERS_OFFERED_MAX]
 
     async def _read_form(self, request: HttpRequest) -> Fields:
         """Parse the submitted form, rejecting cross-site requests to prevent login CSRF."""

@@ -17,6 +17,8 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import event_json
 from veltrix.pages.console.common.pages import Fields, Visitor
 
+_OUTDATED_TRANSLATIONS_SHOWN: Final = 50  # for each event and language
+
 _PREFIX: Final = "translation."
 
 
@@ -116,7 +118,7 @@ async def review_translations(
 async def outdated_translations(visitor: Visitor, event: EventOut, language: str) -> list[str]:
     """Return the translations that have left the event, the newest first."""
     records = await visitor.console.outdated_translations.page(
-        event.organizer, limits.OUTDATED_TRANSLATIONS_SHOWN, about=_subject(event, language)
+        event.organizer, _OUTDATED_TRANSLATIONS_SHOWN, about=_subject(event, language)
     )
     return [record.value for record in records]
 

@@ -16,7 +16,6 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.door.access import OfflineConflict
@@ -26,6 +25,8 @@ from veltrix.foundation.schemas.registration_responses import CheckedIn
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.console.door.devices import Devices, Helper
 from veltrix.ports.queries import Queries
+
+_DOOR_SCANS_AT_ONCE: Final = 50
 
 RETRY_RESULT: Final = "again"
 """The result of a scan that was not decided: the phone sends it again."""
@@ -79,7 +80,7 @@ class Scan(msgspec.Struct):
 class Scans(msgspec.Struct):
     """Several scans, in the order in which they were made."""
 
-    scans: Annotated[list[Scan], Meta(max_length=limits.DOOR_SCANS_AT_ONCE)]
+    scans: Annotated[list[Scan], Meta(max_length=_DOOR_SCANS_AT_ONCE)]
 
 
 class Result(msgspec.Struct, omit_defaults=True):

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.features.events.visible_events import NO_SERIES
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.pages.console.common.member_events import member_query, read_events
 from veltrix.pages.console.common.pages import Visitor
 from veltrix.ports.event_query import PUBLISHED, EventOrder
+
+COMPARED_EVENTS_MAX: Final = 50  # events offered for comparison
 
 
 async def comparable_events(visitor: Visitor, event: EventOut) -> list[EventOut]:
@@ -23,5 +25,5 @@ async def comparable_events(visitor: Visitor, event: EventOut) -> list[EventOut]
     events = []
     for query in queries:
         earlier = replace(query, order=EventOrder.LATEST_START, starts_before_ms=event.planned_start_ms())
-        events += await read_events(visitor, earlier, limits.COMPARED_EVENTS_MAX)
-    return sorted(events, key=EventOut.planned_start_ms, reverse=True)[: limits.COMPARED_EVENTS_MAX]
+        events += await read_events(visitor, earlier, COMPARED_EVENTS_MAX)
+    return sorted(events, key=EventOut.planned_start_ms, reverse=True)[:COMPARED_EVENTS_MAX]

@@ -39,6 +39,8 @@ from veltrix.ports.access import Scope
 from veltrix.ports.event_query import FINISHED, UPCOMING, EventOrder, EventQuery
 from veltrix.ports.paging import find_events
 
+EVENTS_SHOWN: Final = 48  # on a page of the console
+
 _OMITTED_TASK_KINDS: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 """The tasks that the list omits, because every page already shows a warning about them."""
 _NEXT_DATES: Final = 5
@@ -124,8 +126,8 @@ class EventListPages(PageGroup):
         if active_filter not in groups:
             active_filter = next((name for name, group in groups.items() if group.size), "coming")
         page_number = whole_number(query.get("page", "")) or 1
-        page_end = page_number * limits.EVENTS_SHOWN
-        page_start = page_end - limits.EVENTS_SHOWN
+        page_end = page_number * EVENTS_SHOWN
+        page_start = page_end - EVENTS_SHOWN
         if search_words:
             matches = [
                 entry for group in groups.values() for entry in await group.search(visitor, search_words)

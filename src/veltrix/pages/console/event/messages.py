@@ -19,7 +19,6 @@ from zoneinfo import ZoneInfo
 import msgspec
 from markupsafe import Markup
 
-from veltrix.domain import limits
 from veltrix.features.messaging.message_schemas import MessageOut, MessagePage, MessageView, without_donors
 from veltrix.features.messaging.messages import MessagePreview
 from veltrix.features.registrations.lists import RegistrationPage
@@ -63,6 +62,8 @@ from veltrix.ports.access import Scope
 _HOURS_PER_DAY: Final = 24
 _PREVIEW_RECIPIENTS_MAX: Final = 20  # people whose mail can be previewed
 _NAMED_RECIPIENTS_MAX: Final = 3
+_SERIES_MESSAGES_PAST_DAYS: Final = 30  # how long a series lists the messages of a past date
+_SERIES_MESSAGES_DATES_MAX: Final = 100  # dates whose messages a series lists
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
 """The prefilled number of days for sending before the event's start, and after its end."""
 _TONES: Final[dict[str, Tone]] = {"sent": "good", "unsent": "bad", "scheduled": "warn", "sending": "warn"}
@@ -108,10 +109,8 @@ class MessagePages(PageGroup):
         whole_series = await visitor.enter_series()
         api = visitor.api
         rows = []
-        since = datetime.fromisoformat(whole_series.now).date() - timedelta(
-            days=limits.SERIES_MESSAGES_PAST_DAYS
-        )
-        query = {"from": since, "limit": limits.SERIES_MESSAGES_DATES_MAX}
+        since = datetime.fromisoformat(whole_series.now).date() - timedelta(days=_SERIES_MESSAGES_PAST_DAYS)
+        query = {"from": since, "limit": _SERIES_MESSAGES_DATES_MAX}
         occurrences = (await api.read(SeriesDatePage, f"{whole_series.api_path}/dates", **query)).items
         for path in (f"/v1/events/{occurrence.event}" for occurrence in occurrences if occurrence.event):
             if messages := (await api.read(MessagePage, f"{path}/messages")).items:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
@@ -15,6 +14,8 @@ from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import EMAIL, Delivery, NoticeFilter
 from veltrix.ports.notification.previews import MailPreview
 from veltrix.ports.registration import NotificationPorts
+
+_SAVED_MAILS_SHOWN: Final = 25  # on one page, for which each mail is read and parsed
 
 _SIGN_IN_LINK: Final = re.compile(r"/console/sign-in/|/a/[^/\s]+/tickets")
 """The links that sign in a member or a mailbox. Both may reach into other organizations."""
@@ -29,7 +30,7 @@ class SavedMailPages(PageGroup):
     async def page(self, visitor: Visitor) -> HttpResponse:
         deliveries = await self._search(visitor)
         mails = [(each.notice, mail) for each in deliveries if (mail := await self._read(each))]
-        has_more = len(deliveries) == limits.SAVED_MAILS_SHOWN
+        has_more = len(deliveries) == _SAVED_MAILS_SHOWN
         return visitor.page(
             "saved_mails.html", mails=mails, before=deliveries[-1].place if has_more else None
         )
@@ -46,7 +47,7 @@ class SavedMailPages(PageGroup):
             raise Problem("not_found")
         wanted = NoticeFilter(visitor.member.organizer, ids, channel=EMAIL)
         before = whole_number(visitor.query.get("before", ""))
-        return await self._notification.deliveries.search(wanted, before, limits.SAVED_MAILS_SHOWN)
+        return await self._notification.deliveries.search(wanted, before, _SAVED_MAILS_SHOWN)
 
     async def _read(self, delivery: Delivery) -> MailPreview | None:
         read = self.console.settings.current.read_saved_mail

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.domain import limits
 from veltrix.domain.events.programme import row_key_of
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.selections import SELECTION_PARAM_NAMES
@@ -20,6 +19,8 @@ from veltrix.pages.console.common.events import (
 )
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.slot_rows import read_slot_rows
+
+_SLOT_FILTER_TIMES_MAX: Final = 100  # single times that a filter lists below their rows
 
 _REGISTERED_STATUSES: Final = ("confirmed", "held", "waitlisted")
 ACTIVE: Final = (*_REGISTERED_STATUSES, "applied", "entered")
@@ -65,7 +66,7 @@ async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> d
     options = {}
     fmt = visitor.fmt
     zone = event.time_zone
-    has_few_slots = sum(len(row.slots) for row in rows.values()) <= limits.SLOT_FILTER_TIMES_MAX
+    has_few_slots = sum(len(row.slots) for row in rows.values()) <= _SLOT_FILTER_TIMES_MAX
     for key, (item, _, slots) in rows.items():
         title = text_of(item.title, visitor)
         if event.days:

@@ -32,6 +32,7 @@ _FIRST_PAGE_ROWS: Final = 10
 _ROWS: Final = 50
 _SUMMED_AT_ONCE_MAX: Final = 50
 """For a series with more occurrences than this, the money totals are computed only on request."""
+_SERIES_PEOPLE_ROWS_MAX: Final = 2_000  # registrations that one page of a series' people reads
 _ACTIVE_STATUSES: Final = "confirmed,held,waitlisted"
 
 
@@ -115,7 +116,7 @@ class SeriesTabs(PageGroup):
                 q=search,
                 slot=slot,
                 # The occurrences share one budget of orders, which bounds the size of the page.
-                limit=min(limits.PAGE_MAX_ROWS, limits.SERIES_PEOPLE_ROWS_MAX // len(booked)),
+                limit=min(limits.PAGE_MAX_ROWS, _SERIES_PEOPLE_ROWS_MAX // len(booked)),
             )
             # The API may leave `complete` unset, so only False means that the search is partial.
             is_complete = is_complete and orders.next_cursor is None and orders.complete is not False

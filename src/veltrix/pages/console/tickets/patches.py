@@ -41,6 +41,8 @@ from veltrix.pages.console.tickets.form_parsing import (
 )
 from veltrix.pages.console.tickets.form_values import Row, default_text
 
+_GROUP_TICKETS_PER_ORDER: Final = 3  # what the console allows when it raises the limit for a group ticket
+
 _CODE_FIELD_BY_LETTER: Final = {"c": "access_codes", "b": "code_batches"}
 """The API field for each prefix letter of the form's code rows."""
 _NEW_CODE_DEFAULTS: Final[Mapping[str, Any]] = {
@@ -311,9 +313,7 @@ def _order_limit_for_group(event: EventOut, people: int) -> dict[str, int]:
     if limit >= (2 * people if limit == limits.SEATS_PER_REGISTRATION else people):
         return {}
     return {
-        "seats_per_registration": min(
-            people * limits.GROUP_TICKETS_PER_ORDER, limits.SEATS_PER_REGISTRATION_MAX
-        )
+        "seats_per_registration": min(people * _GROUP_TICKETS_PER_ORDER, limits.SEATS_PER_REGISTRATION_MAX)
     }
 
 

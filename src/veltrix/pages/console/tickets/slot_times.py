@@ -25,6 +25,8 @@ from veltrix.pages.console.common.slot_rows import SlotRowView, start_ms
 from veltrix.pages.console.tickets.form_values import Row
 from veltrix.pages.console.tickets.hall_edits import parse_bounded_count
 
+_LISTED_SLOT_TIMES_MAX: Final = 6  # the console shows more evenly spaced start times as a period
+
 _DAY: Final = timedelta(days=1)
 _MINUTE_MS: Final = 60_000
 
@@ -80,7 +82,7 @@ def time_fields(view: SlotRowView) -> Fields:
     pause = 0
     for run in runs:
         starts = [slot.start_time[11:16] for slot in run]  # HH:MM of the ISO timestamp
-        if row.offsets and gaps and len(run) <= limits.LISTED_SLOT_TIMES_MAX:
+        if row.offsets and gaps and len(run) <= _LISTED_SLOT_TIMES_MAX:
             entries += starts
         else:
             entries.append(f"{starts[0]}-{run[-1].end_time[11:16]}")

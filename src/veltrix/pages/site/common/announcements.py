@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from markupsafe import Markup
 
@@ -30,6 +30,8 @@ from veltrix.ports.notification.previews import Previews
 
 _log = get_logger("registration")
 
+_CHANGE_SHOWN_DAYS: Final = 14  # on the event's public page
+
 
 class Announcement(NamedTuple):
     """An announcement at the top of a page."""
@@ -50,7 +52,7 @@ class Announcement(NamedTuple):
 
 def public_announcements(event: Event, fmt: Formatter) -> list[Announcement]:
     """Return recent changes for the public, without previous values or an invitation-only event's note."""
-    since_ms = event.spec.schedule_time_ms(fmt.now_ms) - limits.CHANGE_SHOWN_DAYS * limits.DAY_MS
+    since_ms = event.spec.schedule_time_ms(fmt.now_ms) - _CHANGE_SHOWN_DAYS * limits.DAY_MS
     recent = [change for change in event.changes if change.had_registrations and change.at_ms > since_ms]
     return [
         announcement._replace(instead="", body="" if event.spec.invited_only else announcement.body)

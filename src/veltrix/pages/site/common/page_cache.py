@@ -24,6 +24,8 @@ from veltrix.foundation.web.shared_content import BROTLI_QUICK, SharedContent
 from veltrix.foundation.web.url_repair import url_language
 from veltrix.ports.system import Clock
 
+_PAGE_CACHE_MAX_BYTES: Final = 32 * 1024 * 1024
+
 _VARY: Final = (b"vary", b"Accept-Language, Accept-Encoding")
 _ENTRY_BYTES: Final = 2_000
 """The approximate memory overhead of a cache entry, excluding its body and key."""
@@ -52,7 +54,7 @@ class _Entry:
 class PageCache:
     """The most recently used public pages, up to `max_bytes`."""
 
-    def __init__(self, clock: Clock, public_url: str, max_bytes: int = limits.PAGE_CACHE_MAX_BYTES) -> None:
+    def __init__(self, clock: Clock, public_url: str, max_bytes: int = _PAGE_CACHE_MAX_BYTES) -> None:
         self._clock = clock
         self._public_path = PublicPath(public_url)
         self._entries: LRUCache[_Key, _Entry] = LRUCache(max_bytes, lambda entry: entry.size)

@@ -41,6 +41,11 @@ from veltrix.foundation.web.requests import (
 from veltrix.pages.site.common.pages import EMBED_PATH_PREFIX, FORM_MEDIA_TYPES, Pages, wants_json
 from veltrix.ports.registration import Ports
 
+_PAGE_RETRY_MAX_S: Final = 60
+"""A refused page reloads automatically if the requested wait is at most this long."""
+_FORM_RETRY_S: Final = 0.5
+_FORMS_HELD_MAX: Final = 2_000
+
 _TEMPORARY_CODES: Final = (*OUTAGE_CODES, "stopping", "too_many_requests")
 _CHECKOUT_PATHS: Final = ("/e/", EMBED_PATH_PREFIX)
 """Checkout forms are always safe to repeat: without an idempotency key, they change nothing.
@@ -75,7 +80,7 @@ class _HeldForm(RetryPolicy):
         if not self._may_wait():
             return False
         self.has_waited = True
-        await asyncio.sleep(limits.FORM_RETRY_S)
+        await asyncio.sleep(_FORM_RETRY_S)
         self.require_client()
         return True
 
@@ -131,7 +136,7 @@ class WaitingPages:
         try:
             if body is None or not path.startswith(_CHECKOUT_PATHS):
                 await form.retry(partial(self._queries.head, 0))  # probe the database
-                if self._now_s() - began_s >= limits.FORM_RETRY_S:
+                if self._now_s() - began_s >= _FORM_RETRY_S:
                     # A periodic task extends the seat holds that ran out during the outage. Let it run first.
                     await asyncio.sleep(2 * limits.TICK_INTERVAL_S)
                     form.require_client()
@@ -143,7 +148,7 @@ class WaitingPages:
                 self._meters.page_waited(self._now_s() - began_s)
 
     def _may_wait(self, began_s: float) -> bool:
-        has_room = not self._state.stopping and self._forms_in_progress <= limits.FORMS_HELD_MAX
+        has_room = not self._state.stopping and self._forms_in_progress <= _FORMS_HELD_MAX
         return has_room and self._now_s() < began_s + limits.FORM_HELD_MAX_S
 
     async def render_problem(self, problem: Problem, request: HttpRequest) -> HttpResponse:
@@ -151,7 +156,7 @@ class WaitingPages:
         if wants_json(request):
             return problem_response(problem, request)
         response = None
-        if problem.code in _TEMPORARY_CODES and 0 < problem.retry_after_s <= limits.PAGE_RETRY_MAX_S:
+        if problem.code in _TEMPORARY_CODES and 0 < problem.retry_after_s <= _PAGE_RETRY_MAX_S:
             with suppress(Problem, ClientDisconnected):  # the body has not arrived
                 response = await self._waiting_page(problem, request)
         if response is None:
@@ -184,7 +189,7 @@ class WaitingPages:
         elif request.headers.get(b"sec-fetch-site", b"same-origin") != b"same-origin":
             return None  # our page would make another site's form look like ours
         else:
-            body = form.body if form else await _small_body(request, limits.FORM_RETRY_S)
+            body = form.body if form else await _small_body(request, _FORM_RETRY_S)
             if body is None or is_multipart(request):
                 return (
                     await _upload_again(request, form)

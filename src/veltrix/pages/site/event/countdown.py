@@ -11,6 +11,9 @@ from veltrix.formats.texts import texts
 from veltrix.pages.site.common.event_view import EventPageView
 from veltrix.pages.site.common.ticket_types import TicketTypeAvailability, moment_text
 
+_TICKET_COUNTDOWN_MS: Final = 24 * 3_600_000
+"""The longest countdown to a ticket type's sale that an event page shows while others are on sale."""
+
 _OLDEST_PAGE_S: Final = int(limits.EVENT_PAGE_FRESH_S) + limits.PAGE_SHARED_S + 1
 """The maximum age of a page that was cached by this server and then by a proxy."""
 
@@ -47,7 +50,7 @@ def countdown_of(
     if page_view.opens:  # the text that says when registration opens; empty once it has opened
         opens_ms = fmt.now_ms + page_view.opens_in_ms
         title = page_view.opens
-    elif upcoming_sales and not has_form and upcoming_sales[0][0] - fmt.now_ms <= limits.TICKET_COUNTDOWN_MS:
+    elif upcoming_sales and not has_form and upcoming_sales[0][0] - fmt.now_ms <= _TICKET_COUNTDOWN_MS:
         opens_ms, ticket_title = upcoming_sales[0]
         template = texts(fmt.language, "pages")["ticket_opens"]
         title = template.format(ticket=ticket_title, time=moment_text(spec, opens_ms, fmt))

@@ -55,6 +55,9 @@ from veltrix.ports.paging import find_events
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
+_LISTED_PICTURES_MAX: Final = 50
+"""Later events of a public list get their default cover, which needs no lookup."""
+
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
 _REFRESH_INTERVAL: Final = timedelta(hours=1)
 
@@ -156,7 +159,7 @@ class PublicEventListPages:
         rows = [self._series_card(request, series_row) for series_row in series_rows]
         for index, view in enumerate(upcoming):
             branding = request.branding
-            if index < limits.LISTED_PICTURES_MAX:
+            if index < _LISTED_PICTURES_MAX:
                 branding = await self._brandings.find(organizer, view.event.id)
             rows.append(self._event_card(request, view, branding))
         feed_url = f"{self._settings.current.base_url}/e/{request.branding.alias or organizer}/calendar.ics"

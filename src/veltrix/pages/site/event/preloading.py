@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from contextlib import suppress
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
@@ -20,9 +21,12 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
+PRELOAD_PAUSE_S: Final = 1.0
+PRELOAD_ALL_S: Final = 60.0
+
 
 class EventPreloader:
-    """Loads an event soon after each change, and all events every `limits.PRELOAD_ALL_S`."""
+    """Loads an event soon after each change, and all events every `PRELOAD_ALL_S`."""
 
     def __init__(
         self, ports: Ports, event_cache: EventCache, views: EventViews, lists: PublicEventListPages
@@ -45,11 +49,11 @@ class EventPreloader:
 
     async def run(self) -> None:
         # Logs failures and computes the growing delay between retries.
-        backoff = _log.backoff("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
+        backoff = _log.backoff("events_not_preloaded", PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
         next_full_reload_s = self._clock.monotonic_s()
         while True:
             if self._clock.monotonic_s() >= next_full_reload_s:
-                next_full_reload_s = self._clock.monotonic_s() + limits.PRELOAD_ALL_S
+                next_full_reload_s = self._clock.monotonic_s() + PRELOAD_ALL_S
                 self._is_due, self._outdated = True, set(self._loaded)
             if self._is_due:
                 outdated, self._outdated, self._is_due = self._outdated, set(), False
@@ -58,7 +62,7 @@ class EventPreloader:
                     backoff.record_success()
                 except PortError as error:
                     next_full_reload_s = self._clock.monotonic_s() + backoff.record_failure(error)
-            await asyncio.sleep(limits.PRELOAD_PAUSE_S)
+            await asyncio.sleep(PRELOAD_PAUSE_S)
 
     async def _load(self, outdated: set[str]) -> None:
         """Load new and outdated events.

@@ -54,6 +54,8 @@ from veltrix.pages.site.event.page_metadata import EventHead, series_head
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
+_SERIES_IN_FEED_MAX: Final = 100  # the next dates in a calendar feed, which is read again each hour
+
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 _PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
 _NEXT_SHOWN_MAX: Final = 5
@@ -319,11 +321,11 @@ class SeriesPages:
             if occurrence.event and not occurrence.left_out and occurrence.is_upcoming_at(oldest_day)
         ]
         past_count = len(occurrences) - len(public_occurrences(series, now_ms))
-        # Take up to `SERIES_IN_FEED_MAX` past occurrences, and as many upcoming ones.
-        first_index = max(0, past_count - limits.SERIES_IN_FEED_MAX)
+        # Take up to `_SERIES_IN_FEED_MAX` past occurrences, and as many upcoming ones.
+        first_index = max(0, past_count - _SERIES_IN_FEED_MAX)
         views = [
             await self._load_event(occurrence)
-            for occurrence in occurrences[first_index : max(0, past_count) + limits.SERIES_IN_FEED_MAX]
+            for occurrence in occurrences[first_index : max(0, past_count) + _SERIES_IN_FEED_MAX]
         ]
         return [view for view in views if view is not None and view.event.status in _PUBLIC_OR_ENDED]
 

@@ -9,6 +9,7 @@ The module also has the simulated checkout of test mode, in which no real money 
 
 from __future__ import annotations
 
+from typing import Final
 from urllib.parse import urlsplit
 
 from veltrix.domain import limits
@@ -34,6 +35,8 @@ from veltrix.pages.site.registration.registration_page import RegistrationRender
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
+
+_PAYER_RETRY_S: Final = 1  # between the requests of a payer who waits for an outage, and not in a queue
 
 
 class PayPages:
@@ -176,7 +179,7 @@ class PayPages:
             returns_to_order=return_path.startswith("/r/"),
             url=placeholders.insert(record.value.url),
             wait_s=round(wait_s),
-            again_s=retry_after_s(wait_s) if is_queued else limits.PAYER_RETRY_S,
+            again_s=retry_after_s(wait_s) if is_queued else _PAYER_RETRY_S,
         )
 
 

@@ -16,7 +16,6 @@ from functools import cache, partial
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
-from veltrix.domain import limits
 from veltrix.domain.commands import AddTicket, Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
@@ -77,6 +76,7 @@ from veltrix.ports.vault import Vault
 
 _TICKET_NUMBER_DIGITS: Final = 9
 _TYPE_KEY_MAX_CHARS: Final = 64
+_ORDER_SKELETONS_KEPT_MS: Final = 10_000
 _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid": RegistrationStatus.CONFIRMED}
 """The status that a registration has after these actions."""
 _MAILING_ACTIONS: Final = ("register", "paid", "address")
@@ -202,7 +202,7 @@ class RegistrationRenderer:
         self._section_loaders = parts
         self._announcements = announcements
         self._translated_events = PeriodCache[_TranslatedEvent](SECOND_MS)
-        self._skeletons = PeriodCache[OrderSkeletons](limits.ORDER_SKELETONS_KEPT_MS)
+        self._skeletons = PeriodCache[OrderSkeletons](_ORDER_SKELETONS_KEPT_MS)
 
     async def page(
         self,

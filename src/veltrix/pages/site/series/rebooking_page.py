@@ -7,11 +7,10 @@ the buyer can claim the money back instead.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from msgspec import UNSET
 
-from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
@@ -35,6 +34,8 @@ from veltrix.pages.site.registration.refund_status import RefundStatus
 from veltrix.pages.site.registration.registration_page import RegistrationRenderer
 from veltrix.pages.site.series.date_choice import date_choice
 from veltrix.ports.vault import Vault
+
+_ORDER_PAGE_DATES_SEARCHED: Final = 60  # for room; the dialog for another date searches all
 
 
 class RebookingSections:
@@ -77,7 +78,7 @@ class RebookingSections:
         if reason := await self._refusal_reason(request, access):
             return {"dates": [], "instead": None, "why": reason, "series": ""}
         is_dialog = request.scope["path"].rstrip("/").endswith("/date")
-        searched = None if is_dialog else limits.ORDER_PAGE_DATES_SEARCHED
+        searched = None if is_dialog else _ORDER_PAGE_DATES_SEARCHED
         alternatives = await self._rebookings.alternatives(
             access.registration, access.cached_event.event, limit=1, searched=searched
         )

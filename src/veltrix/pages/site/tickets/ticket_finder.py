@@ -35,6 +35,8 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
 _CONCURRENT_QUERIES: Final = 10
+_TICKETS_FOUND_MAX: Final = 2_000  # a lookup ends when it has found so many registrations
+_MY_TICKETS_FRESH_S: Final = 10.0  # how long the list of upcoming events is cached
 _ENDED_STATUSES: Final = frozenset(RegistrationStatus) - ACTIVE - {RegistrationStatus.REFUSED}
 _REFUND_DUE: Final = frozenset({PaymentState.REFUND_OWED})
 
@@ -107,7 +109,7 @@ class TicketFinder:
                 ]
                 for event_matches in await asyncio.gather(*lookups):
                     matches += event_matches
-                if len(matches) >= limits.TICKETS_FOUND_MAX:
+                if len(matches) >= _TICKETS_FOUND_MAX:
                     break
                 await asyncio.sleep(0)  # a file-based ledger never suspends, so yield to other requests
         return matches
@@ -188,7 +190,7 @@ class TicketFinder:
 
     async def _current_events_of(self, organizer: str) -> list[_CurrentEvent]:
         if (now_s := self._clock.monotonic_s()) >= self._fresh_until_s:
-            self._current_events, self._fresh_until_s = {}, now_s + limits.MY_TICKETS_FRESH_S
+            self._current_events, self._fresh_until_s = {}, now_s + _MY_TICKETS_FRESH_S
         if organizer not in self._current_events:
             self._current_events[organizer] = await self._load_current_events(organizer)
         return self._current_events[organizer]

@@ -40,6 +40,8 @@ from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+
+_WALLET_UPDATES_AT_ONCE: Final = 20
 _NO_ORGANIZER: Final = ""
 """The organizer under which records are stored: none, because a phone has wallet passes of many
 organizers."""
@@ -130,7 +132,7 @@ class WalletUpdates:
             self.passes,
             self._update,
             retries,
-            concurrency=limits.WALLET_UPDATES_AT_ONCE,
+            concurrency=_WALLET_UPDATES_AT_ONCE,
         )
         self._uploaded_hashes: LRUCache[str, str] = LRUCache(limits.EVENTS_CACHED)
         """Hashes of the event objects that this process has uploaded to Google, by their Google ids."""

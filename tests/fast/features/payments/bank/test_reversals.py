@@ -12,7 +12,6 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import EVENT, new_idempotency_key, running_platform
 from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import create_rebookable_series
-from veltrix.domain import limits
 from veltrix.domain.commands import ReversePayment
 from veltrix.foundation.web.problems import Problem
 
@@ -119,7 +118,7 @@ async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypat
     """Release 0.7.0 could not read the resulting unmatched payment."""
     async with running_platform(rules_version=10) as platform:
         importer, ada, _ = await create_wrong_assignment(platform)
-        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
         assert (await reverse(platform, ada)).json()["type"].endswith("upgrade_in_progress")
         assert await importer.paid(ada) == [2500]
         assert await importer.questions() == []

@@ -14,6 +14,7 @@ from tests.support.restarts import disconnect_feed, restart_after
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.foundation.jobs.stalls import WorkKind
+from veltrix.foundation.records.fact_reader import REACTION_CURSOR_S
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
 from veltrix.ports.payment_provider import RefundOrder
@@ -53,7 +54,7 @@ async def test_refund_is_sent_without_the_feed(cause, fault):
             await platform.organizer.post(
                 f"/v1/registrations/{registration}/payments", json={"amount_minor": 2500}
             )
-        await asyncio.sleep(limits.REACTION_CURSOR_S)
+        await asyncio.sleep(REACTION_CURSOR_S)
         await wait_for_refund(provider, payment, 2500)
 
 

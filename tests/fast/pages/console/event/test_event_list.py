@@ -10,7 +10,6 @@ from types import SimpleNamespace
 from tests.support.console.browsing import running_console
 from tests.support.platform import order_body
 from tests.support.series.series import create_weekly_series
-from veltrix.domain import limits
 from veltrix.foundation.schemas.events import PoolSeats, WindowOut
 from veltrix.pages.console.common.sale_status import occupancy_of, sale_of
 
@@ -23,7 +22,7 @@ def hours_from_now(hours: int) -> str:
 
 
 async def test_event_list_is_paginated_and_search_ignores_accents_and_filter(monkeypatch):
-    monkeypatch.setattr(limits, "EVENTS_SHOWN", 2)
+    monkeypatch.setattr("veltrix.pages.console.event.event_list.EVENTS_SHOWN", 2)
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         for number, title in enumerate(("Café Noir", "Ball", "Concert")):

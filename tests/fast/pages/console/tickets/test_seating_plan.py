@@ -21,7 +21,6 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.platform import EVENT, order_body
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
-from veltrix.domain import limits
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.pages.console.tickets.hall_edits import with_rows
 
@@ -161,7 +160,7 @@ async def test_copied_plan_and_new_price_area_apply_to_all_occurrences():
 
 async def test_seat_assigned_by_staff_appears_in_lists_and_exports(monkeypatch):
     # Do not cache which seats are taken.
-    monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
+    monkeypatch.setattr("veltrix.features.events.seat_availability.SPOTS_FRESH_S", 0)
     async with running_theatre() as theatre:
         platform = theatre.platform
         guest = {"name": "Bo", "email": "bo@example.org"}
@@ -227,7 +226,7 @@ async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
 
 
 async def test_companion_seat_is_sold_with_its_wheelchair_space_and_cannot_be_removed(monkeypatch):
-    monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
+    monkeypatch.setattr("veltrix.features.events.seat_availability.SPOTS_FRESH_S", 0)
     async with running_theatre() as theatre:
         await theatre.set_price_area("A: 1-2", "Wheelchair", "wheelchair")
         await theatre.platform.register(

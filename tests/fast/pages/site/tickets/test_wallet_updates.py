@@ -21,8 +21,7 @@ from tests.support.site.wallet_servers import apple_push_server, google_wallet_s
 from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.app import service_settings
-from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
-from veltrix.formats.wallets.google import SAVE_URL
+from veltrix.formats.wallets.google import GOOGLE_TOKEN_MAX_CHARS, SAVE_URL
 from veltrix.formats.wallets.pass_content import WalletPassContent
 
 PUSH_TOKEN = "a1b2c3"

@@ -169,7 +169,7 @@ async def replica(server, tmp_path, monkeypatch):
     variables, network, port = server
     monkeypatch.setenv("PATH", path_with_old_litestream())
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
-    monkeypatch.setattr(limits, "REPLICA_RETRY_S", 0.1)
+    monkeypatch.setattr("veltrix.adapters.sqlite.litestream.replicator.REPLICA_RETRY_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", NEVER_S)
     monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", NEVER_S / 100)
     login = {

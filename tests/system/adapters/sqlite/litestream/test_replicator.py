@@ -25,6 +25,7 @@ from veltrix.adapters.sqlite.litestream.retention import expire
 from veltrix.adapters.sqlite.litestream.state import Claim
 from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage
 from veltrix.app.replica.fencing import begin_generation
+from veltrix.app.replica.setup import REPLICA_VAULT_WAL_PAGES
 from veltrix.domain import limits
 from veltrix.ops.restoring.download import download_latest
 from veltrix.ports.errors import Unavailable
@@ -33,7 +34,7 @@ CHECKPOINT_PAGES_BY_FILE = {
     "log.db": 50,
     "ledger.db": 50,
     "documents.db": 50,
-    "vault.db": limits.REPLICA_VAULT_WAL_PAGES,
+    "vault.db": REPLICA_VAULT_WAL_PAGES,
 }
 
 
@@ -44,7 +45,7 @@ both_versions = pytest.mark.parametrize("replica", ["current", "0.5.10"], indire
 async def replica(request, tmp_path, monkeypatch):
     is_old = getattr(request, "param", "") == "0.5.10"
     monkeypatch.setenv("PATH", path_with_old_litestream() if is_old else replica_settings(tmp_path)["PATH"])
-    monkeypatch.setattr(limits, "REPLICA_RETRY_S", 0.1)
+    monkeypatch.setattr("veltrix.adapters.sqlite.litestream.replicator.REPLICA_RETRY_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
     await (await SqliteVault.open(tmp_path / "data/vault.db")).close()
     await (await DocumentsFile.open(tmp_path / "data/documents.db")).close()

@@ -36,6 +36,12 @@ from veltrix.ports.payment_provider import DisputeStatus, Movement, MovementKind
 from veltrix.ports.payment_setup import Send
 from veltrix.ports.registration import Ports
 
+_STATEMENTS_SCHEDULED_CACHED: Final = 1_000  # provider accounts
+_STATEMENT_SCHEDULED_FRESH_S: Final = 300.0
+"""After this time, a payment checks again that its account's statement is read."""
+_STATEMENT_LEAD_MS: Final = 32 * 86_400_000  # a provider's statement begins so long before the first event
+_STATEMENT_OVERLAP_MS: Final = 3_600_000  # of two readings, because the provider's clock may differ
+
 _REVERSAL_SUFFIX: Final = "-reversed"
 """The id suffix of a row that reverses another row."""
 
@@ -89,7 +95,7 @@ class ProviderStatements:
         self._progress = RecordStore(ports.documents, signer, ports.entropy, "provider_statement", _Progress)
         self.rows = ProviderRows(ports.documents, signer, ports.entropy)
         self._scheduled: TTLCache[tuple[str, str], bool] = TTLCache(
-            limits.STATEMENTS_SCHEDULED_CACHED, limits.STATEMENT_SCHEDULED_FRESH_S, ports.clock.monotonic_s
+            _STATEMENTS_SCHEDULED_CACHED, _STATEMENT_SCHEDULED_FRESH_S, ports.clock.monotonic_s
         )
         """The accounts that were recently seen to have a progress record."""
         self.work = DueWork(WorkKind.STATEMENT, self._progress, self._step, retries)
@@ -207,7 +213,7 @@ class ProviderStatements:
                 for view in await self._queries.events(oldest, "", 1)
             ]
             first_ms, progress.zone = min(events, default=(now_ms, "UTC"))
-            progress.since_ms = first_ms - limits.STATEMENT_LEAD_MS
+            progress.since_ms = first_ms - _STATEMENT_LEAD_MS
         try:
             await self._read_page(organizer, record.id, progress)
         except Rejected:  # the accounting export reports the missing statement
@@ -264,7 +270,7 @@ class ProviderStatements:
         if not progress.after:
             await self._add_adjustments(organizer, account_id, progress)
             progress.previous = progress.current
-            progress.since_ms = progress.current.at_ms - limits.STATEMENT_OVERLAP_MS
+            progress.since_ms = progress.current.at_ms - _STATEMENT_OVERLAP_MS
 
     async def _add_adjustments(self, organizer: str, account_id: str, progress: _Progress) -> None:
         """Add an adjustment row for any difference between the stored rows and the provider's balances.

@@ -34,6 +34,8 @@ from veltrix.ports.payment_provider import (
 )
 from veltrix.ports.payment_setup import ONLY_CURRENCY, Permission
 
+_ACCOUNT_CHECK_PATIENCE_MS: Final = 60_000  # for a webhook, a dispute or a fee after a test payment
+
 _Action = Callable[[], Awaitable[object]]
 CHECK_PAYMENT_PREFIX: Final = "chk_"
 """The id prefix of a check's payments. Accounting and reconciliation treat them as not made by Veltrix."""
@@ -257,7 +259,7 @@ class CheckRun:
     def _wait_or_fail(self, reason: str, meanwhile: CheckState = CheckState.WAITING) -> _NotPassed:
         """Return a waiting outcome, or a failure with this reason once the wait has timed out."""
         waited_ms = self._now_ms - self._check.waiting_ms.setdefault(reason, self._now_ms)
-        is_late = waited_ms >= limits.ACCOUNT_CHECK_PATIENCE_MS
+        is_late = waited_ms >= _ACCOUNT_CHECK_PATIENCE_MS
         return _NotPassed(reason) if is_late else _NotPassed("wait", meanwhile)
 
     async def _check_refund(self) -> None:

@@ -1,5 +1,5 @@
 // Asks whether another address was meant while people type one. It never stops them. The server does the same
-// after a form was sent without this file (schemas/email_typos.py).
+// after a form was sent without this file (formatting/email_typos.py).
 const { domains, ask } = document.getElementById("address-help").dataset;
 const KNOWN = domains.split(" ");
 const SHORT = 7;
