@@ -1,9 +1,9 @@
 """Reduces ticket prices when a day of a multi-day event is cancelled with a refund.
 
-Ada paid €180 for eight evenings, and one is cancelled. Her reduction of €22.50 is now "pending". A background
-job sends a `RefundDay` command for each registration, which lowers the price to €157.50 and lists the day in
-`payment.refunded_days`, so that it is not taken off twice. Any other command about her registration applies
-the reduction first, so no rule depends on the job's progress.
+Ada paid €180 for eight evenings, and one is cancelled. For her, that day is now "pending". A background job
+sends a `RefundDay` command for each registration, which takes €22.50 off the price. The day is then
+"refunded": it is listed in `payment.refunded_days`, so that it is not taken off twice. Any other command
+about her registration applies the reduction first, so no rule depends on the job's progress.
 
 This module only lowers the prices of the tickets (`Registration.seats`); add-ons keep theirs.
 `allocation.settle` then determines who gets money back or owes less.
@@ -24,7 +24,7 @@ from veltrix.domain.slots.timetable import find_slot
 
 def pending_reductions(spec: EventSpec, day: Day, registration: Registration) -> dict[int, int]:
     """Return the price reductions that are still to be applied for this day, by ticket number."""
-    if not _is_pending(day, registration):
+    if not _is_eligible(day, registration):
         return {}
     reductions = {
         ticket.number: ticket.price_minor - price_excluding_days(spec, registration, ticket, (day,))
@@ -79,38 +79,42 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
 
     The ticket starts at a price that still includes these days, and no `RefundDay` will come for them.
     """
-    days_to_deduct = _settled_days(event, registration)
-    if not days_to_deduct or ticket.addon is not UNSET:
+    excluded_days = _days_excluded_from_price(event, registration)
+    if not excluded_days or ticket.addon is not UNSET:
         return ticket
     ticket_type = event.spec.ticket_type(ticket.category)
     if ticket.late_join and ticket_type and ticket_type.minimum_minor is not None:
         # A late joiner normally pays only for the remaining days (`late_join.days`). A pay-what-you-want
         # price, which has a minimum, is not prorated, so it still includes the days refunded before joining.
-        earlier_days = [day for day in days_to_deduct if day.key not in ticket.late_join.days]
+        earlier_days = [day for day in excluded_days if day.key not in ticket.late_join.days]
         unprorated_days = bought_days(event.spec, registration, replace(ticket, late_join=UNSET))
-        ticket = replace(ticket, price_minor=_deduct_day_shares(ticket, unprorated_days, earlier_days))
+        ticket = replace(ticket, price_minor=_price_less_shares(ticket, unprorated_days, earlier_days))
     return replace(
         ticket,
-        price_minor=_deduct_day_shares(ticket, bought_days(event.spec, registration, ticket), days_to_deduct),
+        price_minor=_price_less_shares(ticket, bought_days(event.spec, registration, ticket), excluded_days),
     )
 
 
 def record_refunded_days(
-    event: Event, before: Registration, after: Registration, *, as_deducted: bool
+    event: Event, before: Registration, after: Registration, *, without_notice: bool
 ) -> None:
     """Mark the days that `less_refunded_days` took off a ticket as refunded, so that none is taken off twice.
 
     Ada had a Friday ticket when Sunday was cancelled, so nothing was refunded or marked (`before`). She
     changes to a weekend ticket, whose price already excludes Sunday (`after`). Without the mark, Sunday would
-    now look pending. `as_deducted` also records that she got no mail about this reduction; it is False only
-    under older versions of the business rules.
+    now look pending. `without_notice` also records that she got no mail about this reduction; it is False
+    only under older versions of the business rules.
     """
-    day_keys = [day.key for day in _settled_days(event, before) if pending_reductions(event.spec, day, after)]
+    day_keys = [
+        day.key
+        for day in _days_excluded_from_price(event, before)
+        if pending_reductions(event.spec, day, after)
+    ]
     if day_keys and after.payment is not UNSET:
         after.payment = replace(
             after.payment, refunded_days=(*(after.payment.refunded_days or ()), *day_keys)
         )
-        if as_deducted:
+        if without_notice:
             after.payment = replace(
                 after.payment, deducted_days=(*(after.payment.deducted_days or ()), *day_keys)
             )
@@ -124,20 +128,20 @@ def pending_days(event: Event, registration: Registration) -> list[Day]:
     return sorted(days, key=lambda day: day.refund.before_ms if day.refund else 0)
 
 
-def _settled_days(event: Event, registration: Registration) -> list[Day]:
-    """Return the refunded days for which no `RefundDay` command will change this registration.
+def _days_excluded_from_price(event: Event, registration: Registration) -> list[Day]:
+    """Return the days that were cancelled with a refund, and that the registration's prices do not include.
 
-    Either the reduction was already applied, or none of its tickets' prices includes the day.
+    Either the day is refunded, or it has no share in any ticket's price.
     """
     return [
         day
         for day in event.spec.days
         if has_day_refund(registration, day)
-        or (_is_pending(day, registration) and not pending_reductions(event.spec, day, registration))
+        or (_is_eligible(day, registration) and not pending_reductions(event.spec, day, registration))
     ]
 
 
-def _is_pending(day: Day, registration: Registration) -> bool:
+def _is_eligible(day: Day, registration: Registration) -> bool:
     """Whether the purchase preceded the day's cancellation with a refund, and is not yet reduced."""
     if day.refund is None or registration.payment is UNSET or registration.status not in ACTIVE:
         return False
@@ -168,10 +172,10 @@ def price_excluding_days(
 ) -> int:
     """Return the ticket's price less the shares of any of `days` that it still includes."""
     bought = bought_days(spec, registration, ticket)
-    return _deduct_day_shares(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
+    return _price_less_shares(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 
 
-def _deduct_day_shares(ticket: Ticket, priced_days: list[Day], days: Iterable[Day]) -> int:
+def _price_less_shares(ticket: Ticket, priced_days: list[Day], days: Iterable[Day]) -> int:
     """Return the ticket's price, which covers `priced_days`, less the shares of `days`.
 
     Days are taken off one by one (1/8, then 1/7 of the rest), so rounding matches separate refunds.

@@ -174,7 +174,7 @@ class Payment:
     bought_ms: int | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
     refunded_days: tuple[str, ...] | UnsetType = UNSET
-    """The keys of the cancelled days whose share was deducted from the prices, in order of deduction."""
+    """The keys of the cancelled days whose share was taken off the prices, in that order."""
     announced_minor: int | UnsetType = UNSET
     """The online refund that the mails about `refunded_days` announced, so no further mail is needed."""
     bought_days: tuple[str, ...] | UnsetType = UNSET
@@ -186,7 +186,7 @@ class Payment:
     discounts: tuple[QuantityDiscount, ...] | UnsetType = UNSET
     """The event's quantity discounts at the purchase."""
     deducted_days: tuple[str, ...] | UnsetType = UNSET
-    """The `refunded_days` that were only deducted from a ticket added or changed later, without a notice."""
+    """The `refunded_days` without a notice: they only reduced a ticket that was added or changed later."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether money from this source is refunded by bank transfer.

@@ -107,7 +107,7 @@ def move(context: Context, body: Move) -> StepResult:
         if context.has(Fix.UNIFORM_SALE_CHECKS):
             share_quantity_discount(context.event, after)
     # The new price may already exclude cancelled days of the event, which must not be refunded again.
-    record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
+    record_refunded_days(context.event, registration, after, without_notice=context.has(Fix.DEDUCTED_DAYS))
     settle(context.event, after)  # reallocate the payments to the new prices
     # A move from a free to a priced type adds unpaid tickets, which are limited for each mailbox and IP
     # network (the `origin`). Without an origin, none of the tickets were counted before.
@@ -369,7 +369,7 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=as_checkout)
     if refusal := _private_slot_refusal(context, registration, after):
         return refusal
-    record_refunded_days(event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
+    record_refunded_days(event.event, registration, after, without_notice=context.has(Fix.DEDUCTED_DAYS))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
     if after.total_minor() >= registration.total_minor():
         return accepted(fact)

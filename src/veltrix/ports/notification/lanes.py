@@ -41,8 +41,10 @@ class Lane(NamedTuple):
     target: str
 
     @property
-    def priority(self) -> int:
-        return int(self.name[0])
+    def priority(self) -> Priority:
+        """The priority with which `lane_of` begins the lane's name."""
+        priority, _, _ = self.name.partition(" ")
+        return Priority(int(priority))
 
     @property
     def announcement_wait_ms(self) -> int:

@@ -38,34 +38,29 @@ class CompanionSection:
         if access.seat is not None or registration.status not in ACTIVE:
             return []
         allowance = await self._invitations.allowance(event, registration)
-        if (
-            allowance is None
-            or not registration.invitation
-            or party_size(registration) > allowance.companions
-        ):
+        if allowance is None or not registration.invitation:
+            return []
+        # The party consists of the invited guest and the companions.
+        companions_left = 1 + allowance.companions - party_size(registration)
+        if companions_left <= 0:
             return []
         view = await self._queries.event(event.id)
         fmt = self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
+        if page.closed:
+            return []
         # Newer versions of the business rules price an added ticket in the same way as the checkout.
         uses_checkout_prices = await self._gateway.has_rules(
             access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
         )
-        # `admits` is the number of people per ticket, and is 0 for a donation. These people must fit into the
-        # party, which may consist of the invited guest (1) and the allowed companions.
-        return [
-            type_view._replace(
-                price=fmt.price(
-                    added_ticket_minor(
-                        event, registration, ticket_type, fmt.now_ms, as_checkout=uses_checkout_prices
-                    ),
-                    type_view.currency,
+        offers = []
+        for type_view in page.on_sale:
+            ticket_type = event.spec.ticket_type(type_view.key)
+            fits_party = 0 < type_view.admits <= companions_left  # a donation admits nobody
+            if ticket_type and fits_party and type_view.offer in ON_SALE:
+                price_minor = added_ticket_minor(
+                    event, registration, ticket_type, fmt.now_ms, as_checkout=uses_checkout_prices
                 )
-            )
-            for type_view in page.on_sale
-            if 0 < type_view.admits <= 1 + allowance.companions - party_size(registration)
-            if not page.closed
-            and type_view.offer in ON_SALE
-            and (ticket_type := event.spec.ticket_type(type_view.key))
-        ]
+                offers.append(type_view._replace(price=fmt.price(price_minor, type_view.currency)))
+        return offers
