@@ -5,6 +5,7 @@ command in an `Envelope` with its id and sender, and appends that to the log. A 
 reads the log in order, checks the capacity, and accepts or refuses the command. This is the hot path, so it
 waits only for the log and the decision.
 
+The API, the checkout's script and its plain form all wait in the intake queue and then call `prepare_order`.
 Imports and bookings of several occurrences build their commands here too, through `build_envelope`.
 
 The body's `seats` are the requested tickets, each with a ticket type (`category`) and perhaps a reserved seat
@@ -38,7 +39,7 @@ from veltrix.foundation.commands.code_lookup import AccessCodeLookup, resolve_co
 from veltrix.foundation.commands.event_cache import REGISTER_ROUTE, CachedEvent, EventCache
 from veltrix.foundation.commands.feature_interfaces import InvitationVerifier, OnlineSales, SeriesReader
 from veltrix.foundation.commands.gateway import DecidedCommand
-from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry
+from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry, Stage
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.foundation.records.answer_files import AnswerFileStore
@@ -289,14 +290,51 @@ class RegisterHandler:
                 raise Problem("unknown_event")
         if body.arrangement is not UNSET or body.paid is True or body.mail is False:
             await self._check_organizer_fields(request, cached_event, body)
-        self._submitter.gateway.admit(
-            cached_event.partition, event_id, newcomer=True
-        )  # before any expensive work
+        envelope = await self.prepare_order(request, identity, cached_event, body, shown_total_minor)
+        if isinstance(envelope, DecidedCommand):
+            return await self._submitter.decided_response(request, envelope)
+        if b"if-match" in request.headers:
+            await self._check_if_match(request, cached_event, envelope)
+        if queue_entry is not None:
+            queue_entry.email = body.contact.email
+            queue_entry.command, queue_entry.fingerprint = envelope.id, envelope.fingerprint
+        return await self._submitter.submit(
+            request, identity, envelope, cached_event.partition, queue_entry=queue_entry
+        )
+
+    async def queue_page_request(self, event_id: str) -> None:
+        """Wait in both queues for orders, with a request that was admitted as a page's.
+
+        Only its body tells whether a form places an order or asks to be shown again.
+        """
+        intake = self._submitter.gateway.intake
+        intake.other_requests -= 1  # orders would otherwise make room for it while it waits
+        try:
+            await intake.wait_to_be_read(Stage.ORDER, REGISTER_ROUTE, event_id)
+            await intake.wait_for_turn(event_id)
+        finally:
+            intake.other_requests += 1
+
+    async def prepare_order(
+        self,
+        request: HttpRequest,
+        identity: RequestIdentity,
+        cached_event: CachedEvent,
+        body: RegisterBody,
+        shown_total_minor: int | None,
+    ) -> Envelope | DecidedCommand:
+        """Admit an order whose turn has come, count its demand, and return its command. Raises `Problem`.
+
+        For the retry of a request that has since become invalid, return the original decision instead.
+        """
+        event = cached_event.event
+        # Under overload, refuse the order before any expensive work.
+        self._submitter.gateway.admit(cached_event.partition, event.id, newcomer=True)
         if body.access_code is not None and request.key is None:
             self._access_codes.find(request, cached_event, body.access_code)  # throttles guessing of codes
         source = Source.PUBLIC if request.key is None else Source.ORGANIZER
         locale = body.contact.locale or preferred_locale(
-            request.headers.get(b"accept-language"), cached_event.event.spec.title
+            request.headers.get(b"accept-language"), event.spec.title
         )
         try:
             envelope = await self.build_envelope(
@@ -306,19 +344,11 @@ class RegisterHandler:
             decided = await self._earlier_decision(identity, cached_event, body)
             if decided is None:
                 raise
-            return await self._submitter.decided_response(request, decided)
-        if b"if-match" in request.headers:
-            await self._check_if_match(request, cached_event, envelope)
+            return decided
         await self.limit_total(cached_event, envelope, shown_total_minor)
         await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
-        # Count the requested tickets for the estimate of current demand.
-        self._demand.add(event_id, [ticket.category for ticket in body.seats])
-        if queue_entry is not None:
-            queue_entry.email = body.contact.email
-            queue_entry.command, queue_entry.fingerprint = envelope.id, envelope.fingerprint
-        return await self._submitter.submit(
-            request, identity, envelope, cached_event.partition, queue_entry=queue_entry
-        )
+        self._demand.add(event.id, [ticket.category for ticket in body.seats])
+        return envelope
 
     async def _check_organizer_fields(
         self, request: HttpRequest, cached_event: CachedEvent, body: RegisterBody

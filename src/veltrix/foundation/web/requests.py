@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Annotated, Any, Final, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Annotated, Any, Final, Generic, Protocol, TypeAlias, TypeVar
 from urllib.parse import parse_qsl, unquote
 
 import msgspec
@@ -19,15 +19,13 @@ from starlette.types import Message, Receive, Scope, Send
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, SeriesMembership
-from veltrix.domain.money.refunds import Course
-from veltrix.domain.orders.registration import Registration
-from veltrix.domain.passes import DateShortage
 from veltrix.formats.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.formats.texts import LANGUAGES
 from veltrix.foundation.web import headers
 from veltrix.foundation.web.authorization import AccessRule
 from veltrix.foundation.web.body_validation import collect_faults
 from veltrix.foundation.web.outage_retries import NO_RETRIES
+from veltrix.foundation.web.page_context import NO_ORGANIZER
 from veltrix.foundation.web.problems import (
     FieldFault,
     Problem,
@@ -37,9 +35,6 @@ from veltrix.foundation.web.problems import (
     size_fault,
 )
 from veltrix.ports.access import ApiKey
-from veltrix.ports.branding import NO_BRANDING
-from veltrix.ports.notification.accounts import MailState
-from veltrix.ports.presentation import NO_PRESENTATION
 
 _UPLOAD_DROPPED_MAX_BYTES: Final = 512 * 1024 * 1024  # a refused file up to this size is still received
 
@@ -148,15 +143,6 @@ class StreamingResponse:
 Handler = Callable[["HttpRequest"], Awaitable[Sendable]]
 
 
-class Invitee(NamedTuple):
-    """A person who orders through an invitation link. `tickets` is the most that they may order."""
-
-    link: str
-    name: str
-    email: str
-    tickets: int
-
-
 class HttpRequest:
     """An HTTP request, with the context that the router and handlers attach to it.
 
@@ -171,6 +157,7 @@ class HttpRequest:
     - `needs_strong_read`: reads must bypass caches (`consistency=strong`).
     - `is_dry_run`: set by a handler that only previews a change or makes none, to skip the audit log.
     - `sent_version`: the read-only `version` of an object that the client sent back.
+    - `page`: the branding and languages of an HTML response.
     - `retry_policy`: how a form's steps are retried during an outage.
 
     For `Idempotency.RECORD`:
@@ -178,43 +165,20 @@ class HttpRequest:
     - `result`: the id of the handler's result, which is passed to the operation's `replay`.
     - `seed`: the key for `derive_bytes`.
     - `is_resumed`: an earlier attempt was interrupted.
-
-    For pages about an event:
-
-    - `languages`, `event_language`: the offered languages, and the fallback language.
-    - `branding`: the organizer's branding.
-    - `presentation`: the event's cards and other texts, as far as the visitor may see them.
-    - `embedding_sites`: the websites that may embed the page in a frame.
-    - `test_mode_notice`: the key of the text that explains why no real money is paid online.
-    - `invoice_form_settings`: the settings of the invoice form, if buyers can get invoices.
-    - `course`: set if the event is sold only as part of a whole series.
-    - `date_shortage`: set if a pass on sale has more visits than dates to use them on.
-    - `series_path`: the path of the series page.
-    - `last_order`: the order for which this browser tab last went to the payment page.
     """
 
     __slots__ = (
         "_first_message",
-        "branding",
-        "course",
-        "date_shortage",
-        "embedding_sites",
-        "event_language",
         "headers",
         "in_process",
-        "invitee",
-        "invoice_form_settings",
         "is_dry_run",
         "is_resumed",
         "key",
-        "languages",
-        "last_order",
-        "mail_state",
         "method",
         "needs_strong_read",
         "operation",
+        "page",
         "params",
-        "presentation",
         "receive",
         "recheck_access",
         "result",
@@ -223,8 +187,6 @@ class HttpRequest:
         "seed",
         "sent_version",
         "series",
-        "series_path",
-        "test_mode_notice",
         "trace",
         "trace_id",
     )  # fmt: skip
@@ -249,19 +211,7 @@ class HttpRequest:
         self.needs_strong_read = False
         self.key: ApiKey | None = None
         self.recheck_access: AccessCheck | None = None
-        self.event_language = ""
-        self.languages: tuple[str, ...] = ()
-        self.branding = NO_BRANDING
-        self.presentation = NO_PRESENTATION
-        self.mail_state = MailState.WORKING
-        self.embedding_sites: tuple[str, ...] = ()
-        self.invoice_form_settings: tuple[str, bool, bool] | None = None
-        self.test_mode_notice = ""
-        self.course: Course | None = None
-        self.date_shortage: DateShortage | None = None
-        self.last_order: Registration | None = None
-        self.invitee: Invitee | None = None
-        self.series_path = ""
+        self.page = NO_ORGANIZER
         self.series: SeriesMembership | None = None
         pairs: list[tuple[bytes, bytes]] = scope["headers"]
         self.headers = dict(pairs)
@@ -270,7 +220,7 @@ class HttpRequest:
 
     def use_event_languages(self, spec: EventSpec) -> None:
         """Render pages in the languages of this event."""
-        self.event_language, self.languages = spec.title.default, spec.languages
+        self.page = self.page._replace(languages=spec.languages, event_language=spec.title.default)
 
     @property
     def language(self) -> str:

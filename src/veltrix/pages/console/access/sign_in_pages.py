@@ -207,7 +207,7 @@ class SignInPages(PageGroup):
         language = console.language(request)
         field_errors = {} if problem is None else faults_of(problem, language)
         # Whether sign-in links can be mailed. The visitor's organizer is not known yet.
-        request.mail_state = await console.mail_states.of(ANY_ORGANIZER)
+        request.page = request.page._replace(mail_state=await console.mail_states.of(ANY_ORGANIZER))
         response = console.render(
             request,
             "sign_in.html",

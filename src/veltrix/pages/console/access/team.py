@@ -95,7 +95,7 @@ class TeamPages(PageGroup):
             if problem.code == "forbidden":
                 raise
             return await _access_form(visitor, "invite.html", fields, problem)
-        mailed = bool(sign_in_link.member.email) and visitor.request.mail_state is MailState.WORKING
+        mailed = bool(sign_in_link.member.email) and visitor.request.page.mail_state is MailState.WORKING
         return visitor.page("sign_in_link.html", link=sign_in_link, mailed=mailed)
 
     @console_page("GET", "/team/{member}", "member", Scope.ADMIN)

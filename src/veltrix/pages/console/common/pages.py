@@ -103,9 +103,9 @@ class Visitor:
         self.api = MemberApi(router, visit.member, request, visit.sponsors)  # has the member's permissions
         self.language = console.language(request)
         self.text = texts(self.language, "console")  # the translations
-        self.fmt = Formatter(regional(self.language, request.branding.region), console.clock.now_ms())
-        self.offered_languages = offered_languages(request.branding.languages)
-        self.organizer_slug = request.branding.alias or visit.member.organizer  # for public links
+        self.fmt = Formatter(regional(self.language, request.page.branding.region), console.clock.now_ms())
+        self.offered_languages = offered_languages(request.page.branding.languages)
+        self.organizer_slug = request.page.branding.alias or visit.member.organizer  # for public links
         self.navigation = Navigation(visit.member, self.organizer_slug, request.scope["path"], self.fmt)
         self._header: Header | None = None
         self._is_series_updating = False
@@ -130,7 +130,7 @@ class Visitor:
             return Notice(self.text["read_only"]["title"], self.text["read_only"]["text"], "bad")
         if self.has_saved_mails:
             return self.navigation.saved_mails_notice()
-        return self.navigation.standing_notice(self.request.mail_state)
+        return self.navigation.standing_notice(self.request.page.mail_state)
 
     def new_key(self) -> str:
         """An Idempotency-Key for a form, so that sending it twice has one effect."""
@@ -334,10 +334,11 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
         session = await console.sign_ins.authenticate(request)
         if session is None:
             return await console.redirect_to_sign_in(request)
-        request.branding = await console.brandings.find(session.member.organizer)
+        organizer = session.member.organizer
+        request.page = request.page._replace(branding=await console.brandings.find(organizer))
         visitor = Visitor(console, request, session, console.router)
         visitor.check_access()
-        request.mail_state = await console.mail_states.of(session.member.organizer)
+        request.page = request.page._replace(mail_state=await console.mail_states.of(organizer))
         # Long-running responses call this to check that the member has not lost access.
         request.recheck_access = partial(_recheck_access, console, request)
         if request.params.get("event", "").startswith(SERIES) and not await _act_on_series(visitor):
@@ -541,20 +542,20 @@ class ConsolePages:
     def saves_mails(self, request: HttpRequest) -> bool:
         """Whether mails are only saved as files, for somebody who tries Veltrix on their own machine."""
         is_local = self.settings.current.read_saved_mail is not None
-        return is_local and request.mail_state is MailState.NOT_SET_UP
+        return is_local and request.page.mail_state is MailState.NOT_SET_UP
 
     def mail_notice(self, request: HttpRequest, text: str) -> str:
         """Return `text`, which announces a mail, or a warning if mail delivery is not working."""
-        if request.mail_state is MailState.WORKING or self.saves_mails(request):
+        if request.page.mail_state is MailState.WORKING or self.saves_mails(request):
             return text
-        return str(texts(self.language(request), "console")["mail"]["instead"][request.mail_state.value])
+        return str(texts(self.language(request), "console")["mail"]["instead"][request.page.mail_state.value])
 
     def render(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the member's language."""
         language = self.language(request)
         translations = texts(language, "console")
         query = lenient_query(request.scope)
-        mail_outcome = "saved" if self.saves_mails(request) else request.mail_state.value
+        mail_outcome = "saved" if self.saves_mails(request) else request.page.mail_state.value
         not_sent = translations["mail"]["not_sent"].get(mail_outcome, "")
         html = self._files.render(
             template,
@@ -562,7 +563,7 @@ class ConsolePages:
             {
                 "t": translations,
                 "formats": texts(language, "formats"),
-                "fmt": Formatter(regional(language, request.branding.region), self.clock.now_ms()),
+                "fmt": Formatter(regional(language, request.page.branding.region), self.clock.now_ms()),
                 "colon": texts(language, "formats")["colon"],
                 "language_names": language_names(),
                 "is_model_translated": is_model_translated,
@@ -576,10 +577,10 @@ class ConsolePages:
                 "event": None,
                 "navigation": None,
                 "standing_notice": None,
-                "branding": request.branding,
+                "branding": request.page.branding,
                 "promise": partial(self.mail_notice, request),
                 "not_sent": not_sent,
-                "mail_state": request.mail_state.value,
+                "mail_state": request.page.mail_state.value,
                 **values,
             },
         )

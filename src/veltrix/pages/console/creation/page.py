@@ -139,7 +139,7 @@ class NewEventPages(PageGroup):
             return await self._form(visitor, fields | {new_date_field: ""})
         if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._form(visitor, fields, invalid_body(), faults)
-        language_fields = {f"language.{tag}": "1" for tag in visitor.request.branding.languages}
+        language_fields = {f"language.{tag}": "1" for tag in visitor.request.page.branding.languages}
         try:
             blueprint = await self._blueprint(language_fields | fields, await _halls(visitor, fields))
             if blueprint.times and (
@@ -300,7 +300,7 @@ def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any])
         and isinstance(ticket_type["price"]["amount_minor"], int)
         and ticket_type["price"]["currency"] in CURRENCIES
     ]
-    cover = Markup(cover_svg(fields["kind"], visitor.request.branding.colour))  # noqa: S704 - it has no user text
+    cover = Markup(cover_svg(fields["kind"], visitor.request.page.branding.colour))  # noqa: S704 - it has no user text
     return PreviewCard(
         cover,
         fields.get("title", "").strip() or visitor.text["events"]["unnamed"],
@@ -394,7 +394,7 @@ async def _default_fields(visitor: Visitor) -> Fields:
     events = await read_events(visitor, newest, limits.RECENT_EVENTS)
     events += await read_events(visitor, replace(newest, having=EventTrait.BANK_ACCOUNT), 1)
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
-    fields["account_holder"] = visitor.request.branding.name
+    fields["account_holder"] = visitor.request.page.branding.name
     for event in events:
         if paid_types := [ticket_type for ticket_type in event.categories if ticket_type.price.amount_minor]:
             vat_basis_points = round(max(ticket_type.tax_percent for ticket_type in paid_types) * 100)

@@ -275,7 +275,7 @@ class _StepBuilder:
 
     def _mail(self) -> Step:
         visitor = self._visitor
-        state = self._visitor.request.mail_state
+        state = self._visitor.request.page.mail_state
         href = "" if visitor.member.events else "/console/mail-account"
         if state is MailState.WORKING:
             return self._step("mail", "", href, action="test", dialog=False)

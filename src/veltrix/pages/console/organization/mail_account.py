@@ -40,7 +40,7 @@ class MailAccountPages(PageGroup):
     @console_page("GET", "/mail-account", "mailAccount", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         account = await mail_account_of(visitor)
-        is_missing = account is None and visitor.request.mail_state is MailState.NOT_SET_UP
+        is_missing = account is None and visitor.request.page.mail_state is MailState.NOT_SET_UP
         if visitor.api.may(Scope.ADMIN) and (is_missing or "edit" in visitor.query):
             return _form(visitor, account, {})
         return await _status(visitor)

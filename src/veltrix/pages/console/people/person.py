@@ -422,9 +422,9 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
     localized = {}
     for language in written_languages(visitor.offered_languages, order.event.languages):
         words = texts(language, "console")["payment_reminder"]
-        amount_due = Formatter(regional(language, visitor.request.branding.region), visitor.fmt.now_ms).money(
-            booking.due_minor, booking.currency
-        )
+        amount_due = Formatter(
+            regional(language, visitor.request.page.branding.region), visitor.fmt.now_ms
+        ).money(booking.due_minor, booking.currency)
         text = words["text_together" if len(booking.dates) > 1 else "text"]
         localized[language] = {
             "subject": as_message_template(words["subject"]),

@@ -65,7 +65,7 @@ from veltrix.pages.site.common.shared_renderings import Placeholders, SharedRend
 from veltrix.ports.branding import NO_BRANDING
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.accounts import MailState
-from veltrix.ports.presentation import HolderDetails
+from veltrix.ports.presentation import HolderDetails, Presentation
 from veltrix.ports.system import Clock
 
 _HTML: Final = b"text/html; charset=utf-8"
@@ -324,27 +324,31 @@ class Pages:
         return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], _HTML)
 
     async def load_branding(self, request: HttpRequest, organizer: str, event: str = "") -> None:
-        """Load the organizer's branding for the event into `request.branding`, which the templates use."""
-        request.branding = await self._brandings.find(organizer, event)
-        request.mail_state = await self.mail_states.of(organizer)
+        """Load the organizer's branding for the event, and the state of its mail, into `request.page`."""
+        request.page = request.page._replace(
+            branding=await self._brandings.find(organizer, event),
+            mail_state=await self.mail_states.of(organizer),
+        )
 
     async def load_event_branding(self, request: HttpRequest, event: Event) -> None:
         await self.load_branding(request, event.organizer, event.id)
 
-    async def load_presentation(self, request: HttpRequest, event: Event) -> None:
-        request.presentation = await self._presentations.find_for_page(event)
+    async def presentation(self, event: Event) -> Presentation:
+        return await self._presentations.find_for_page(event)
 
     async def holder_details(self, request: HttpRequest, access: RegistrationAccess) -> HolderDetails:
-        """Load the presentation, and return what the reader's tickets entitle the reader to see."""
+        """Return the parts of the presentation that the reader's tickets entitle the reader to see."""
         event = access.cached_event.event
-        await self.load_presentation(request, event)
+        presentation = await self.presentation(event)
         languages = self.preferred_languages(request)
-        return request.presentation.for_holder(event, access.registration, access.seat, languages)
+        return presentation.for_holder(event, access.registration, access.seat, languages)
 
-    def presentation_values(self, request: HttpRequest, event: Event) -> dict[str, Any]:
+    def presentation_values(
+        self, request: HttpRequest, event: Event, presentation: Presentation
+    ) -> dict[str, Any]:
         """Return the variables of `presentation.html`."""
         return {
-            "presentation": request.presentation,
+            "presentation": presentation,
             "reads": self.preferred_languages(request),
             "images": image_path(event.organizer, ""),
         }
@@ -363,11 +367,10 @@ class Pages:
         shared = {
             "languages": offered,
             "other_languages": [(tag, language_names()[tag]) for tag in offered if tag != language],
-            "branding": request.branding,
+            "branding": request.page.branding,
             "framed": is_framed(request),
             "light": forces_light_theme(request),
-            # Whether mails are actually being sent, so that the page may promise one.
-            "mail_leaves": request.mail_state is MailState.WORKING,
+            "mail_leaves": request.page.mail_state is MailState.WORKING,
         }
         values = shared | values
         render = partial(self._render, template, language, fmt, values)
@@ -407,11 +410,11 @@ class Pages:
 
     def language(self, request: HttpRequest) -> str:
         """The page's language with the organizer's region, for texts and formats: `en-US`."""
-        return regional(self.text_language(request), request.branding.region)
+        return regional(self.text_language(request), request.page.branding.region)
 
     def text_language(self, request: HttpRequest) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""
-        preferred = (url_language(request.scope), *_accepted_languages(request), request.event_language)
+        preferred = (url_language(request.scope), *_accepted_languages(request), request.page.event_language)
         return _best_language(preferred, _page_languages(request))
 
     def preferred_languages(self, request: HttpRequest) -> tuple[str, ...]:
@@ -426,7 +429,7 @@ class Pages:
         if not from_url:
             return accepted
         if from_url == language_of(
-            *accepted, request.event_language, among=offered_languages(request.branding.languages)
+            *accepted, request.page.event_language, among=offered_languages(request.page.branding.languages)
         ):
             return *accepted, from_url
         return from_url, *accepted
@@ -454,8 +457,9 @@ def awaits_online_payment(order: Registration) -> bool:
 
 def _page_languages(request: HttpRequest) -> tuple[str, ...]:
     """Return the languages in which the page is offered; all languages if it belongs to no organizer."""
-    organizer_languages = LANGUAGES if request.branding is NO_BRANDING else request.branding.languages
-    return offered_languages(organizer_languages, request.languages)
+    branding = request.page.branding
+    organizer_languages = LANGUAGES if branding is NO_BRANDING else branding.languages
+    return offered_languages(organizer_languages, request.page.languages)
 
 
 @lru_cache(maxsize=256)
@@ -476,9 +480,9 @@ def forces_light_theme(request: HttpRequest) -> bool:
 
 def security_headers(request: HttpRequest) -> Headers:
     """The security headers of a page. Only the organizer's websites may frame it, if any."""
-    if not (is_framed(request) and request.embedding_sites):
+    if not (is_framed(request) and request.page.embedding_sites):
         return SECURITY_HEADERS
-    policy = _CSP_PREFIX + " ".join(request.embedding_sites).encode("ascii")
+    policy = _CSP_PREFIX + " ".join(request.page.embedding_sites).encode("ascii")
     return [
         (b"content-security-policy", policy),
         *(header for header in SECURITY_HEADERS if header[0] not in _FRAMING_HEADERS),

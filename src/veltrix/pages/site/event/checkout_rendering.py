@@ -27,7 +27,9 @@ from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.pages.site.common.event_view import (
     EventPageView,
     cancellation_policy_text,
+    describe_changes,
     event_view,
+    terms_fingerprint,
 )
 from veltrix.pages.site.common.forms import (
     faults_by_field,
@@ -40,6 +42,7 @@ from veltrix.pages.site.common.ticket_types import (
     TicketTypeAvailability,
 )
 from veltrix.pages.site.event.checkout_view import Checkout
+from veltrix.pages.site.event.event_views import EventContext
 from veltrix.pages.site.event.seat_selection import seat_wishes
 from veltrix.ports.queries import EventView
 
@@ -53,7 +56,7 @@ _SINGLE_EVENT_DEFAULTS: Final = dict.fromkeys(
 
 
 class Feedback(NamedTuple):
-    """The status and messages with which a checkout step is shown again."""
+    """The status, messages and hidden fields with which a checkout step is shown again."""
 
     status: int = 200
     notice: str = ""
@@ -63,11 +66,17 @@ class Feedback(NamedTuple):
     problem: Problem | None = None
     code_fault: str = ""
     """The error code for the entered access code."""
+    key: str = ""
+    """The idempotency key for the next attempt, if the submitted one is used up."""
+    earlier_order_ms: int | None = None
+    """When this browser registered the same address, if the page must warn of a duplicate."""
+    allows_duplicate: bool = False
+    """Whether the form is to be accepted without that warning."""
 
 
 def render_checkout(
-    pages: Pages, request: HttpRequest, template: str, checkout: Checkout, feedback: Feedback, *,
-    is_shared: bool = False, **variables: Any,
+    pages: Pages, request: HttpRequest, context: EventContext, template: str, checkout: Checkout,
+    feedback: Feedback, *, is_shared: bool = False, **variables: Any,
 ) -> HttpResponse:  # fmt: skip
     """Render a checkout step. With `is_shared`, the page is cacheable and has no idempotency key."""
     fmt = pages.formatter(request)
@@ -76,14 +85,13 @@ def render_checkout(
     spec = checkout.view.event.spec
     notice = feedback.notice
     problem = feedback.problem
-    earlier_order_ms = _earlier_registration_time(values)
+    earlier_order_ms = feedback.earlier_order_ms or _shown_earlier_order_ms(values)
     errors = faults_by_field(problem, fmt.language)
-    submitted_key = values.get("key", "")
+    key = feedback.key or values.get("key", "")
     if feedback.code_fault:
         errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
-    # `test_mode_notice` is the key of a warning that online payments are in test mode or not set up. The
-    # latter is not worth a warning if the buyer can pay in another way.
-    has_other_methods = request.test_mode_notice == NOT_SET_UP and page_view.ways_to_pay
+    # That online payments are not set up is not worth a warning if the buyer can pay in another way.
+    has_other_methods = context.payment_warning == NOT_SET_UP and page_view.ways_to_pay
     response = pages.page(
         request,
         template,
@@ -92,11 +100,9 @@ def render_checkout(
         checkout=checkout,
         wishes=seat_wishes(values, spec, fmt.language),
         # A form that is shown again keeps its idempotency key, unless the key could be guessed.
-        key=""
-        if is_shared
-        else (submitted_key if is_strong_key(submitted_key) else pages.new_idempotency_key()),
-        caution="" if page_view.closed or has_other_methods else request.test_mode_notice,
-        invoices=request.invoice_form_settings,
+        key="" if is_shared else (key if is_strong_key(key) else pages.new_idempotency_key()),
+        caution="" if page_view.closed or has_other_methods else context.payment_warning,
+        invoices=context.invoice_form,
         is_posted=request.method == "POST",
         applied=checkout.applied,
         values=values,
@@ -106,8 +112,8 @@ def render_checkout(
         is_ordered=notice == "sent_before",  # this form has already placed an order
         waits=checkout.waits or notice == "waits_now",  # the order would join the waitlist
         # The page warns of the buyer's earlier order. Submitting the field `again` overrides the warning.
-        earlier=fmt.time(int(earlier_order_ms), spec.time_zone) if earlier_order_ms else "",
-        again=earlier_order_ms or values.get("again", ""),
+        earlier=fmt.time(earlier_order_ms, spec.time_zone) if earlier_order_ms else "",
+        again=earlier_order_ms or ("yes" if feedback.allows_duplicate else values.get("again", "")),
         problem=None if problem is None else problem.body(fmt.language, request.trace_id),
     )
     response.status = feedback.status if problem is None else problem.status
@@ -118,7 +124,7 @@ def render_checkout(
 
 
 def offered_page(
-    request: HttpRequest, translated: Event, view: EventView, values: dict[str, str],
+    context: EventContext, translated: Event, view: EventView, values: dict[str, str],
     applied: AppliedCode | None, fmt: Formatter,
 ) -> EventPageView:  # fmt: skip
     """Build the event's view model, restricted to what this visitor can order.
@@ -130,9 +136,9 @@ def offered_page(
     now_ms = fmt.now_ms
     may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
     page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)
-    if request.course is not None:  # the event belongs to a series that is sold only as a whole
+    if context.course is not None:  # the event belongs to a series that is sold only as a whole
         closed_reason = page_view.closed or texts(language, "pages")["several_whole_only"]
-        cancellation_policy = cancellation_policy_text(spec, language, now_ms, request.course)
+        cancellation_policy = cancellation_policy_text(spec, language, now_ms, context.course)
         sold_out_note = texts(language, "pages")["offer_full"]  # a course has no waitlist
         tickets = [
             ticket._replace(note=sold_out_note)
@@ -145,14 +151,14 @@ def offered_page(
     if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
         closed_reason = texts(language, "pages")["invitation"]["only"]
         page_view = page_view._replace(closed=closed_reason, full=False, opens="", opens_in_ms=0)
-    if request.date_shortage == NO_DATES_LEFT:
+    if context.date_shortage == NO_DATES_LEFT:
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
-    if request.test_mode_notice == NOT_SET_UP:
+    if context.payment_warning == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
         page_view = page_view._replace(ways_to_pay=options)
     # Without a usable payment method, close the sale unless some ticket may be free.
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
-        reason_key = request.test_mode_notice or ("transfers_ended" if spec.payment.transfer else "")
+        reason_key = context.payment_warning or ("transfers_ended" if spec.payment.transfer else "")
         if reason_key and not any(
             not ticket_type.price_minor or ticket_type.choice for ticket_type in page_view.on_sale
         ):
@@ -162,11 +168,19 @@ def offered_page(
     return page_view
 
 
-def _earlier_registration_time(values: dict[str, str]) -> str:
-    """Return when the buyer last ordered, as epoch ms in a string, or "" if no duplicate warning is due.
+def changed_terms(pages: Pages, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
+    """One sentence for each change of the event since the form was shown."""
+    shown_fingerprint = values.get("terms", "")
+    current_fingerprint = terms_fingerprint(event.spec)
+    if shown_fingerprint in ("", current_fingerprint):
+        return []
+    chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
+    translated_spec = pages.translated(request, event).spec
+    return describe_changes(
+        shown_fingerprint, current_fingerprint, translated_spec, chosen, pages.formatter(request)
+    )
 
-    The handler sets `registered` when it detects a duplicate. The form then sends that time back as `again`.
-    """
-    if RERENDER_FIELD in values and whole_number(values.get("again", "")):
-        return values["again"]  # repeat the duplicate warning after a change of language
-    return str(whole_number(values.get("registered", "")) or "")
+
+def _shown_earlier_order_ms(values: dict[str, str]) -> int | None:
+    """Return the time in the duplicate warning of a form that is only shown again, as in another language."""
+    return whole_number(values.get("again", "")) if RERENDER_FIELD in values else None

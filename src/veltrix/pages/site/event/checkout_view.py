@@ -63,7 +63,7 @@ from veltrix.pages.site.common.ticket_types import (
 from veltrix.pages.site.event.slot_selection import SlotSelection
 from veltrix.ports.queries import EventView
 
-_DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
+_DETAILS_FIELD: Final = re.compile(r"name|email|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
 """The form fields of the details page. `q.` starts an answer, and `s0.` a field of the first ticket."""
 _CHOICE_FIELDS: Final = ("s0.category", "seats", "step")
 """A URL with any of these fields preselects the first ticket type."""

@@ -8,6 +8,7 @@ from veltrix.domain.codes import times_used
 from veltrix.domain.money.pricing import (
     AppliedCode,
 )
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.foundation.commands.code_lookup import AccessCodeLookup
 from veltrix.foundation.commands.event_cache import EventCache
@@ -47,7 +48,13 @@ class CodeChecks:
         self._event_cache = event_cache
         self._code_lookup = code_lookup
 
-    async def check(self, request: HttpRequest, view: EventView, values: dict[str, str]) -> AccessCodeCheck:
+    async def check(
+        self,
+        request: HttpRequest,
+        view: EventView,
+        values: dict[str, str],
+        reservation: Registration | None = None,
+    ) -> AccessCodeCheck:
         """Check the form's access code, first replacing `code` in `values` with any `new_code`.
 
         Wrong codes count towards the client's rate limit.
@@ -55,11 +62,14 @@ class CodeChecks:
         entered = values.pop("new_code", "").strip()
         if entered:
             values["code"] = entered
-        check = await self._look_up(request, view, values.get("code", "").strip()[:CODE_MAX_CHARS])
+        text = values.get("code", "").strip()[:CODE_MAX_CHARS]
+        check = await self._look_up(request, view, text, reservation)
         # `RERENDER_FIELD` is "code" if the visitor pressed the button beside the code field.
         return check._replace(is_new=bool(entered) or values.get(RERENDER_FIELD) == "code")
 
-    async def _look_up(self, request: HttpRequest, view: EventView, text: str) -> AccessCodeCheck:
+    async def _look_up(
+        self, request: HttpRequest, view: EventView, text: str, reservation: Registration | None
+    ) -> AccessCodeCheck:
         spec = view.event.spec
         if not text or not (spec.access_codes or spec.code_batches):
             return AccessCodeCheck()
@@ -72,8 +82,8 @@ class CodeChecks:
         # known code outside its period does not.
         if code is None or (code.valid is not None and not code.valid.contains(self._clock.now_ms())):
             return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, blocks_form=code is None)
-        # Do not count the uses by the visitor's own previous order.
-        used = times_used(view.code_uses, code.hash) - code_uses_of(request.last_order, code.hash)
+        # Do not count the uses by the visitor's own reservation.
+        used = times_used(view.code_uses, code.hash) - code_uses_of(reservation, code.hash)
         uses_left = None if code.uses is None else code.uses - max(0, used)
         if uses_left is not None and uses_left <= 0:
             # Do not block the form: it may be a resubmission of the one that used the code up.

@@ -34,7 +34,7 @@ class EmbeddedPages:
     async def send(self, request: HttpRequest) -> HttpResponse:
         """Register, and show a link to the new registration instead of redirecting; or show the form
         again."""
-        response = await self._event_pages.register(request)
+        response = await self._event_pages.submit(request)
         if response.status != _SEE_OTHER:
             return response
         location = dict(response.headers)[b"location"].decode("ascii")
@@ -51,7 +51,7 @@ class EmbeddedPages:
             return await self._event_pages.event(request)
         if not (organizer := await self._lists.series.store.slugs.organizer_of(series_id)):
             raise Problem("unknown_event")
-        request.embedding_sites = tuple(await self._lists.sites(organizer))
+        await self._lists.allow_embedding(request, organizer)
         return await self._lists.series.page(request, organizer, series_id)
 
     @Operation(

@@ -132,9 +132,10 @@ class PublicEventListPages:
         await self._brandings.aliases()
         await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
 
-    async def sites(self, organizer: str) -> Sequence[str]:
-        """The websites that may embed the organizer's forms."""
-        return (await self._websites.find(organizer)).sites
+    async def allow_embedding(self, request: HttpRequest, organizer: str) -> None:
+        """Let the organizer's websites show this request's page in a frame."""
+        sites = (await self._websites.find(organizer)).sites
+        request.page = request.page._replace(embedding_sites=tuple(sites))
 
     async def page(self, request: HttpRequest, organizer: str) -> HttpResponse:
         """List the organizer's series and the events that have not ended, the earliest first."""
@@ -146,7 +147,7 @@ class PublicEventListPages:
             sources=(
                 await self._standalone_events.get(organizer),
                 await self._websites.find(organizer),
-                request.branding,
+                request.page.branding,
             ),
         )
 
@@ -158,11 +159,13 @@ class PublicEventListPages:
         upcoming = [view for view in views if not view.event.spec.has_ended(self._clock.now_ms())]
         rows = [self._series_card(request, series_row) for series_row in series_rows]
         for index, view in enumerate(upcoming):
-            branding = request.branding
+            branding = request.page.branding
             if index < _LISTED_PICTURES_MAX:
                 branding = await self._brandings.find(organizer, view.event.id)
             rows.append(self._event_card(request, view, branding))
-        feed_url = f"{self._settings.current.base_url}/e/{request.branding.alias or organizer}/calendar.ics"
+        feed_url = (
+            f"{self._settings.current.base_url}/e/{request.page.branding.alias or organizer}/calendar.ics"
+        )
         response = self._pages.page(
             request,
             "event_list.html",
@@ -201,7 +204,7 @@ class PublicEventListPages:
 
     def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
         fmt = self._pages.formatter(request)
-        branding = request.branding
+        branding = request.page.branding
         return ListedEvent(
             starts=series.starts,
             url=series.url,
@@ -272,7 +275,7 @@ class PublicEventListPages:
         await self._pages.load_branding(request, organizer)
         oldest_ms = self._clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         calendar = new_calendar("PUBLISH")
-        name = title or request.branding.name or organizer
+        name = title or request.page.branding.name or organizer
         calendar.add("name", name)
         calendar.add("x-wr-calname", name)
         calendar.add("refresh-interval", _REFRESH_INTERVAL, {"VALUE": "DURATION"})
@@ -333,7 +336,7 @@ class PublicEventListPages:
                 starts = min(
                     (occurrence.starts for occurrence in upcoming if not occurrence.undated), default=""
                 )
-                path = series_path(request.branding.alias or organizer, record.id, record.value.slug)
+                path = series_path(request.page.branding.alias or organizer, record.id, record.value.slug)
                 rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
         return rows
 

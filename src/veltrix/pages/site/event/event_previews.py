@@ -37,6 +37,7 @@ from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.signatures import NoBody, Query, UnreadBody
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.event.event_page import EventPages
+from veltrix.pages.site.event.event_views import EventContext
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.ports.registration import Ports
@@ -191,9 +192,9 @@ class EventPreviewOperations:
     async def _render(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page as it will look when the event is open, with registration disabled."""
         await self._pages.load_event_branding(request, view.event)
-        await self._pages.load_presentation(request, view.event)
         as_open = replace(view, event=replace(view.event, status=EventStatus.OPEN))
-        return self._event_pages.preview(request, as_open)
+        context = EventContext(as_open, await self._pages.presentation(view.event))
+        return self._event_pages.preview(request, context)
 
     def _url_response(self, event: Event, number: int | None) -> PreviewOut:
         """Respond with the preview URL; for an event that is no longer a draft, with its public URL."""

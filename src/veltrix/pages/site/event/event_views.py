@@ -14,22 +14,54 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.money.refunds import Course
-from veltrix.features.invoices.issuer import InvoiceDetailsOperations
+from veltrix.domain.orders.registration import Registration
+from veltrix.domain.passes import DateShortage
+from veltrix.features.invoices.issuer import BuyerForm, InvoiceDetailsOperations
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.records.cache import FallbackCache
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import HttpRequest, Invitee
+from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.pages import (
     Pages,
     is_framed,
 )
 from veltrix.pages.site.event.event_list import PublicEventListPages
+from veltrix.ports.presentation import NO_PRESENTATION, Presentation
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
 _Address = str | tuple[str, str]
 """What names an event in a path: its id, or its organizer and slug."""
+
+
+class Invitee(NamedTuple):
+    """A person who orders through an invitation link. `tickets` is the most that they may order."""
+
+    link: str
+    name: str
+    email: str
+    tickets: int
+
+
+class EventContext(NamedTuple):
+    """What the checkout knows about an event and its visitor, apart from the submitted form."""
+
+    view: EventView
+    """The event as this visitor may see it."""
+    presentation: Presentation
+    invoice_form: BuyerForm | None = None
+    """Set if buyers can get invoices."""
+    payment_warning: str = ""
+    """The key of the text that explains why no real money is paid online."""
+    course: Course | None = None
+    """Set if the event is sold only as part of a whole series."""
+    date_shortage: DateShortage | None = None
+    """Set if a pass on sale has more visits than dates to use them on."""
+    series_path: str = ""
+    invitee: Invitee | None = None
+    reservation: Registration | None = None
+    """The unpaid order from which this browser tab has come back, and which a new order replaces."""
 
 
 class _PublicEvent(NamedTuple):
@@ -40,7 +72,7 @@ class _PublicEvent(NamedTuple):
 
 
 class EventViews:
-    """Loads a page's event, and stores its languages, branding and related settings on the request."""
+    """Loads a page's event, and the settings that its checkout depends on."""
 
     def __init__(
         self,
@@ -65,16 +97,16 @@ class EventViews:
         return (await self._cache.latest(_address(request))).view
 
     async def recent_event(self, request: HttpRequest) -> EventView:
-        """Return the event like `public_event`, but from the cache that `recent` uses."""
+        """Return the event like `public_event`, but query the database at most once a second."""
         return (await self._cache.get(_address(request))).view
 
-    async def view(self, request: HttpRequest) -> EventView:
-        """Load the event in the path, and prepare the request for its page."""
-        return await self.prepare(request, *await self._cache.latest(_address(request)))
-
-    async def recent(self, request: HttpRequest) -> EventView:
-        """Load the event like `view`, but from a cache that queries the database at most once a second."""
-        return await self.prepare(request, *await self._cache.get(_address(request)))
+    async def load(
+        self, request: HttpRequest, invitee: Invitee | None = None, *, recent: bool = False
+    ) -> EventContext:
+        """Load the context of the event in the path. With `recent`, the event may be a second old."""
+        read = self._cache.get if recent else self._cache.latest
+        view, course = await read(_address(request))
+        return await self.context(request, view, course, invitee)
 
     async def preload(self, event_id: str) -> EventView:
         """Fill all caches that the event's pages use. Raises `Problem` unknown_event."""
@@ -84,7 +116,7 @@ class EventViews:
             self._cache.set_fallback(address, public)
         self._lists.series.preload(public.view)
         request = HttpRequest({"method": "GET", "path": "/", "headers": []}, empty_receive, {})
-        await self.prepare(request, *public)
+        await self.context(request, public.view, public.course)
         return public.view
 
     async def _read(self, address: _Address) -> _PublicEvent:
@@ -98,23 +130,32 @@ class EventViews:
         first = await self._series_reader.first_of_course(view.event)
         return _PublicEvent(view, None if first is None else Course.beginning_with(first.spec))
 
-    async def prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
-        """Store the event's page settings on the request, and return the event as this visitor may see it."""
-        request.use_event_languages(view.event.spec)
-        await self._pages.load_event_branding(request, view.event)
-        if request.invitee or not (view.event.spec.invited_only and view.event.spec.hides_details):
-            await self._pages.load_presentation(request, view.event)
-        details = await self._details.offered(view.event.organizer)
-        request.invoice_form_settings = None if details is None else details.buyer_form
-        request.course = course
-        request.series_path = await self._lists.series.path_of(view.event, request.branding.alias)
-        request.date_shortage = await self._lists.series.date_shortage(view.event)
-        terms = view.event.spec.payment
-        if terms is not None and terms.online is not None:
-            request.test_mode_notice = await self._accounts.payment_warning(view.event.organizer)
+    async def context(
+        self,
+        request: HttpRequest,
+        view: EventView,
+        course: Course | None = None,
+        invitee: Invitee | None = None,
+    ) -> EventContext:
+        """Load the context of this event, and set `request.page` for its pages."""
+        event = view.event
+        request.use_event_languages(event.spec)
+        await self._pages.load_event_branding(request, event)
         if is_framed(request):
-            request.embedding_sites = tuple(await self._lists.sites(view.event.organizer))
-        return as_invited(view, request.invitee)
+            await self._lists.allow_embedding(request, event.organizer)
+        hides_details = invitee is None and event.spec.invited_only and event.spec.hides_details
+        details = await self._details.offered(event.organizer)
+        is_paid_online = event.spec.payment is not None and event.spec.payment.online is not None
+        return EventContext(
+            view=as_invited(view, invitee),
+            presentation=NO_PRESENTATION if hides_details else await self._pages.presentation(event),
+            invoice_form=None if details is None else details.buyer_form,
+            payment_warning=await self._accounts.payment_warning(event.organizer) if is_paid_online else "",
+            course=course,
+            date_shortage=await self._lists.series.date_shortage(event),
+            series_path=await self._lists.series.path_of(event, request.page.branding.alias),
+            invitee=invitee,
+        )
 
 
 def as_invited(view: EventView, invitee: Invitee | None) -> EventView:

@@ -28,7 +28,7 @@ class LegalPages:
         if name not in LEGAL_TEXTS or not (organizer.isascii() and organizer.isprintable()):
             raise Problem("not_found")
         await self._pages.load_branding(request, organizer)
-        links_to_this_page = getattr(request.branding, name) == legal_path(organizer, name)
+        links_to_this_page = getattr(request.page.branding, name) == legal_path(organizer, name)
         text = await self._texts.find(organizer, name) if links_to_this_page else ""
         if not text:
             raise Problem("not_found")

@@ -103,25 +103,25 @@ class Reservations:
         order = await self._queries.registration(order_id) if order_id else None
         return order if order is not None and order.holder == holder_version else None
 
-    async def own_order(
+    async def own_reservation(
         self, request: HttpRequest, event: str, values: Mapping[str, str]
     ) -> Registration | None:
-        """Return the browser's order if the form `values` come from the tab that placed it and do not name
-        another person.
+        """Return the browser's reservation if the form `values` come from the tab that placed it and do not
+        name another person.
         """
         order = await self.browser_order(request, event)
-        if order is None:
+        if order is None or not is_reservation(order):
             return None
         has_token = hmac.compare_digest(values.get("replaces", "").encode(), self._token(order).encode())
         if not (has_token or await self._was_made_with(order, values.get("key", ""))):
             return None
         return None if await self._names_another_person(values, order) else order
 
-    async def is_key_spent(self, cached_event: CachedEvent, values: Mapping[str, str]) -> bool:
-        """Whether the form's key belongs to an order that has ended unpaid or is another person's."""
+    async def is_key_spent(self, cached_event: CachedEvent, key: str, values: Mapping[str, str]) -> bool:
+        """Whether the key belongs to an order that has ended unpaid, or is not for the form's person."""
         # `public_ids` derives the command id from the key. `prior` is that command's (decision, fact) pair,
         # and the decision's subject is the order's id.
-        prior = await self._queries.decision(cached_event.public_ids.of(values["key"][:_KEY_MAX_CHARS]))
+        prior = await self._queries.decision(cached_event.public_ids.of(key[:_KEY_MAX_CHARS]))
         if prior is None or prior[0].outcome is not Outcome.ACCEPTED:
             return False
         order = await self._queries.registration(prior[0].subject)
@@ -130,7 +130,7 @@ class Reservations:
         )
 
     def notice(self, order: Registration | None, event: Event, code: str) -> ReservationNotice | None:
-        if order is None or not is_reservation(order) or event.status is EventStatus.CANCELLED:
+        if order is None or event.status is EventStatus.CANCELLED:
             return None
         link = self._signer.link(order.id, order.holder)
         selection = self._selection(order, event.spec, code)
@@ -251,9 +251,9 @@ def is_reservation(order: Registration) -> bool:
     return is_untouched and awaits_payment(order) and order.booking is UNSET and not order.approved
 
 
-def without_reservation(view: EventView, order: Registration | None) -> EventView:
+def without_reservation(view: EventView, order: Registration) -> EventView:
     """Return the event with the reservation's seats counted as free, unless the waitlist would get them."""
-    if order is None or not is_reservation(order) or view.waiting:
+    if view.waiting:
         return view
     ticket_types = (
         view.event.spec.ticket_type(ticket.category) for ticket in order.places() if ticket.has_place
@@ -279,11 +279,11 @@ def has_code(order: Registration) -> bool:
     )
 
 
-def code_uses_of(order: Registration | None, code: str) -> int:
-    """How many uses of the code with this hash become free when the order is replaced."""
-    if order is None or not is_reservation(order):
+def code_uses_of(reservation: Registration | None, code: str) -> int:
+    """How many uses of the code with this hash become free when the reservation is replaced."""
+    if reservation is None:
         return 0
-    return sum(ticket.code == code for ticket in order.tickets_and_donations())
+    return sum(ticket.code == code for ticket in reservation.tickets_and_donations())
 
 
 def has_ended_unpaid(order: Registration | None) -> bool:

@@ -18,7 +18,6 @@ from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.pages.kit.seat_maps import MapTicket, SeatMap
 from veltrix.pages.site.common.forms import requested_ticket_count
-from veltrix.pages.site.event.reservations import is_reservation
 
 
 class SeatWishes(NamedTuple):
@@ -40,9 +39,9 @@ def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
     return SeatWishes(fields, reserved_seats_label(fields.values(), language))
 
 
-def keep_reserved_seats(values: dict[str, str], spec: EventSpec, last_order: Registration | None) -> None:
+def keep_reserved_seats(values: dict[str, str], spec: EventSpec, reservation: Registration | None) -> None:
     """Preselect the seats of the unpaid order being replaced, if they cover all tickets."""
-    reserved = _reserved_seats(last_order)
+    reserved = _reserved_seats(reservation)
     hall = hall_of(spec)
     if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
         return
@@ -61,11 +60,11 @@ def checkout_map(
     occupancy: Occupancy,
     values: Mapping[str, str],
     language: str,
-    last_order: Registration | None,
+    reservation: Registration | None,
 ) -> SeatMap | None:
     """Build the seat map with the seats that the order would get now, or return None if it would get none."""
     # The seats of the unpaid order being replaced are free for this buyer.
-    if reserved := _reserved_seats(last_order):
+    if reserved := _reserved_seats(reservation):
         occupancy = Occupancy(occupancy.hall, occupancy.taken.difference(reserved))
     titles_by_field = {}
     pools = []
@@ -83,8 +82,8 @@ def checkout_map(
     return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
 
 
-def _reserved_seats(order: Registration | None) -> list[str]:
-    return list(order.reserved_seats().values()) if order and is_reservation(order) else []
+def _reserved_seats(reservation: Registration | None) -> list[str]:
+    return [] if reservation is None else list(reservation.reserved_seats().values())
 
 
 def _seated_tickets(

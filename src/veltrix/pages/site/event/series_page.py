@@ -124,7 +124,7 @@ class SeriesPages:
             request,
             render,
             fresh_s=limits.SERIES_PAGE_FRESH_S,
-            sources=(series, request.branding, request.embedding_sites),
+            sources=(series, request.page.branding, request.page.embedding_sites),
             query=f"{requested_month(request)} {forces_light_theme(request)}",
         )
 
@@ -137,7 +137,7 @@ class SeriesPages:
         # The first of these occurrences supplies the branding, texts and tickets of the page.
         featured = next_events or [await self._last_occurrence(series)]
         await self._pages.load_branding(request, organizer, featured[0].event.id)
-        await self._pages.load_presentation(request, featured[0].event)
+        presentation = await self._pages.presentation(featured[0].event)
         event, language = self._pages.translated(request, featured[0].event), self._pages.language(request)
         page_view = event_view(event, language, now_ms, featured[0].pools, featured[0].waiting)
         course = (
@@ -145,8 +145,8 @@ class SeriesPages:
             if series.only_together
             else None
         )
-        page_path = series_path(request.branding.alias or organizer, series_id, series.slug)
-        feed_url = self._links.file(f"/e/{request.branding.alias or organizer}/{series_id}/calendar.ics")
+        page_path = series_path(request.page.branding.alias or organizer, series_id, series.slug)
+        feed_url = self._links.file(f"/e/{request.page.branding.alias or organizer}/{series_id}/calendar.ics")
         course_state = await self._course_state(series, course)
         next_rows = [
             self._occurrence_view(request, event_state, course_state)
@@ -177,8 +177,8 @@ class SeriesPages:
             here=page_path,
             frame_path=request.scope["path"],
             code=code,
-            **self._pages.presentation_values(request, event),
-            cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
+            **self._pages.presentation_values(request, event, presentation),
+            cover=Markup(cover_svg(series_id, request.page.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
@@ -224,7 +224,7 @@ class SeriesPages:
         for view in views:
             event = self._pages.translated(request, view.event)
             occurrences.append((event, event_view(event, language, now_ms, view.pools, view.waiting)))
-        return series_head(url, occurrences, language, request.branding, self._links)
+        return series_head(url, occurrences, language, request.page.branding, self._links)
 
     async def _calendar_context(
         self,

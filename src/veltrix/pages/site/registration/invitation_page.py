@@ -21,13 +21,13 @@ from veltrix.features.invitations.store import companions_allowed
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import Operation, html_page
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, Invitee
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.cover_images import event_cover
 from veltrix.pages.site.common.event_view import EventPageView, event_view, paragraphs, terms_fingerprint
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.event.event_page import EventPages
-from veltrix.pages.site.event.event_views import as_invited
+from veltrix.pages.site.event.event_views import Invitee, as_invited
 from veltrix.pages.site.tickets.event_facts import event_facts
 
 _STATES: Final = {RegistrationStatus.CONFIRMED: "coming", RegistrationStatus.WAITLISTED: "waiting"}
@@ -63,31 +63,26 @@ class InvitationPages:
 
     @_page("POST", "/order", "invitedOrderForm")
     async def order(self, request: HttpRequest) -> HttpResponse:
-        return await self._in_checkout(request, self._events.register)
+        return await self._in_checkout(request, self._events.submit)
 
     async def _open(self, request: HttpRequest) -> OpenedInvitation:
-        """Load the invitation named in the path, and store the invitee on the request."""
-        opened = await self._answers.open(request.params["invitation"])
-        event = opened.view.event
-        invitation = opened.invitation
-        max_tickets = 1 + companions_allowed(event, invitation)
-        request.invitee = Invitee(opened.link, invitation.name, invitation.email, max_tickets)
-        return opened
+        return await self._answers.open(request.params["invitation"])
 
     async def _in_checkout(
-        self, request: HttpRequest, handler: Callable[[HttpRequest], Awaitable[HttpResponse]]
+        self, request: HttpRequest, handler: Callable[[HttpRequest, Invitee], Awaitable[HttpResponse]]
     ) -> HttpResponse:
         """Run a handler of the ordinary checkout for the invitation's event."""
-        request.params = {"event": (await self._open(request)).view.event.id}
-        return _mark_private(await handler(request))
+        opened = await self._open(request)
+        request.params = {"event": opened.view.event.id}
+        return _mark_private(await handler(request, _invitee(opened)))
 
     async def _render(
         self, request: HttpRequest, opened: OpenedInvitation, problem: Problem | None = None
     ) -> HttpResponse:
         pages = self._pages
-        view = as_invited(opened.view, request.invitee)
+        invitee = _invitee(opened)
+        view = as_invited(opened.view, invitee)
         await pages.load_event_branding(request, view.event)
-        await pages.load_presentation(request, view.event)
         event = pages.translated(request, view.event)
         fmt = pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
@@ -104,9 +99,9 @@ class InvitationPages:
             problem,
             event=page_view,
             facts=event_facts(event.spec, fmt),
-            cover=Markup(event_cover(event, request.branding.colour)),  # noqa: S704 - contains no user input
-            invitee=request.invitee,
-            **pages.presentation_values(request, event),
+            cover=Markup(event_cover(event, request.page.branding.colour)),  # noqa: S704 - contains no user input
+            invitee=invitee,
+            **pages.presentation_values(request, event, await pages.presentation(view.event)),
             message=paragraphs(opened.message),
             state=_state(opened),
             is_over=event.status in (EventStatus.CANCELLED, EventStatus.ENDED),
@@ -124,6 +119,12 @@ class InvitationPages:
             terms=terms_fingerprint(view.event.spec),
         )
         return _mark_private(response)
+
+
+def _invitee(opened: OpenedInvitation) -> Invitee:
+    invitation = opened.invitation
+    max_tickets = 1 + companions_allowed(opened.view.event, invitation)
+    return Invitee(opened.link, invitation.name, invitation.email, max_tickets)
 
 
 def _state(opened: OpenedInvitation) -> str:

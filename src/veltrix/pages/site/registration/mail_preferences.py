@@ -277,7 +277,7 @@ class MailPreferencePages:
         return self._pages.page(
             request,
             "mail_preferences.html",
-            organizer=request.branding.name or organizer,
+            organizer=request.page.branding.name or organizer,
             path=f"{path}?lang={language}",
             back=f"{back}?lang={language}" if back else "",
             nothing=receives_nothing,

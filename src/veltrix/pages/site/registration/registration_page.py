@@ -349,7 +349,7 @@ class RegistrationRenderer:
         sections: dict[str, Any] = {
             key: await load_section(request, access) for key, load_section in self._section_loaders.items()
         }
-        colour, refunds_others = request.branding.colour, refund_form and refund_form.refunds_others
+        colour, refunds_others = request.page.branding.colour, refund_form and refund_form.refunds_others
 
         def arrange(view: RegistrationPageView) -> OrderModel:
             view = view._replace(refunds_others=True) if refunds_others else view
@@ -393,12 +393,14 @@ class RegistrationRenderer:
         event = access.cached_event.event
         holder = await self._pages.holder_details(request, access)
         hides_details = event.spec.invited_only and event.spec.hides_details
-        return {
+        values = {
             "holder": holder,
             "announcements": await self._announcements.load(access, name, holder.join_url, fmt),
             "hides_details": hides_details,
-            **(self._pages.presentation_values(request, event) if hides_details else {}),
         }
+        if hides_details:
+            values |= self._pages.presentation_values(request, event, await self._pages.presentation(event))
+        return values
 
     async def _former_holder_values(
         self, request: HttpRequest, access: RegistrationAccess, former: FormerHolder

@@ -54,7 +54,7 @@ from veltrix.pages.site.common.forms import (
 from veltrix.pages.site.common.pages import RERENDER_FIELD, Pages, awaits_online_payment
 from veltrix.pages.site.event.checkout_rendering import SLOTS_NOTICE, Feedback, offered_page, render_checkout
 from veltrix.pages.site.event.code_checks import AccessCodeCheck, CodeChecks
-from veltrix.pages.site.event.event_views import EventViews
+from veltrix.pages.site.event.event_views import EventContext, EventViews
 from veltrix.pages.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.pages.site.event.reservations import next_idempotency_key
 from veltrix.pages.site.event.seat_selection import checkout_map
@@ -155,13 +155,13 @@ class BookingPages:
             booking = await request.retry_policy.retry(partial(self._submit, request, values, identity))
         except Problem as problem:
             feedback = Feedback(problem=problem)
-            if problem.code in ("dates_refused", "key_reused", *UNPAID_REFUSALS):
-                values["key"] = next_idempotency_key(idempotency_key)  # another attempt may succeed
-            if problem.code == "key_reused":
-                values["again"] = "yes"  # skip the duplicate warning: "sent_before" already warns
-                feedback = Feedback(409, notice="sent_before")
+            if problem.code == "key_reused":  # this notice already warns of a duplicate
+                feedback = Feedback(409, notice="sent_before", allows_duplicate=True)
             elif problem.code == "dates_refused" and problem.errors:
                 feedback = await self._explain_refusal(request, values, problem)
+            if problem.code in ("dates_refused", "key_reused", *UNPAID_REFUSALS):
+                # Another attempt may succeed.
+                feedback = feedback._replace(key=next_idempotency_key(idempotency_key))
             return await self._render(request, values, feedback)
         return await self._redirect_to_order(request, values, booking)
 
@@ -170,7 +170,7 @@ class BookingPages:
     ) -> Feedback:
         """Offer the dates at their new prices if they are still available, or else name the refused ones."""
         self._series_pages.forget(chosen_events(values))
-        basket, _ = await self._build_basket(request, values)
+        _, basket, _ = await self._build_basket(request, values)
         if not (basket.obstacle or basket.is_as_shown):
             return Feedback(409, notice="several_changed")
         reasons = (form_error(fault, self._pages.language(request)) for fault in problem.errors)
@@ -178,7 +178,7 @@ class BookingPages:
 
     async def _validate_form(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
         """Return feedback if the visitor must review the form before booking, otherwise None."""
-        basket, code_check = await self._build_basket(request, values)
+        _, basket, code_check = await self._build_basket(request, values)
         if code_check.fault or basket.obstacle:
             return Feedback(409)
         if basket.price_errors:
@@ -193,8 +193,7 @@ class BookingPages:
         if last_booked_ms is None or values.get("again"):
             return None
         # This browser recently booked with the same address, so ask for confirmation (field `again`).
-        values["registered"] = str(last_booked_ms)
-        return Feedback(409)
+        return Feedback(409, earlier_order_ms=last_booked_ms)
 
     async def _submit(
         self, request: HttpRequest, values: dict[str, str], identity: RequestIdentity
@@ -271,17 +270,17 @@ class BookingPages:
 
     async def _build_basket(
         self, request: HttpRequest, values: dict[str, str]
-    ) -> tuple[Basket, AccessCodeCheck]:
+    ) -> tuple[EventContext, Basket, AccessCodeCheck]:
         """Build the basket and check the access code, which is valid if any chosen date accepts it."""
         bookable, is_course = await self._bookable_occurrences(request)
-        await self._views.prepare(request, bookable[0], None)
+        context = await self._views.context(request, bookable[0])
         fmt = self._pages.formatter(request)
         offers = []
         first_spec = min((view.event.spec for view in bookable), key=EventSpec.planned_start_ms)
         checks = [await self._codes.check(request, view, values) for view in bookable]
         for view, check in zip(bookable, checks, strict=True):
             page = offered_page(
-                request, self._pages.translated(request, view.event), view, values, check.applied, fmt
+                context, self._pages.translated(request, view.event), view, values, check.applied, fmt
             )
             if is_course:
                 page = _with_course_terms(page, view.event.spec, first_spec, fmt)
@@ -303,10 +302,10 @@ class BookingPages:
             view.event.organizer, await self._series_pages.id_in_path(request)
         )
         page = offered_page(
-            request, self._pages.translated(request, view.event), view, values, code_check.applied, fmt
+            context, self._pages.translated(request, view.event), view, values, code_check.applied, fmt
         )
         page = with_series_title(page, series, bookable, fmt.language)
-        return Basket(
+        basket = Basket(
             view,
             page,
             values,
@@ -315,13 +314,14 @@ class BookingPages:
             offers,
             is_new_code=code_check.is_new,
             is_course=is_course,
-        ), code_check
+        )
+        return context, basket, code_check
 
     async def _render(self, request: HttpRequest, values: dict[str, str], feedback: Feedback) -> HttpResponse:
         """Render the details form if the visitor proceeds with a bookable selection, otherwise the date
         selection.
         """
-        basket, code_check = await self._build_basket(request, values)
+        context, basket, code_check = await self._build_basket(request, values)
         spec = basket.view.event.spec
         seat_map = None
         proceeds = not (
@@ -336,6 +336,7 @@ class BookingPages:
         return render_checkout(
             self._pages,
             request,
+            context,
             "details.html" if shows_details else "dates.html",
             basket,
             feedback._replace(obstacle=feedback.obstacle or obstacle, code_fault=code_check.fault),

@@ -119,7 +119,7 @@ class VisitPages:
         appointments = picker.addon_groups("s0.t.", type_key, free_addons, values.values())
         if spec.choose_spots and spec.hall:
             occupancy = await self._availability.occupancy(event)
-            seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, last_order=None)
+            seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, reservation=None)
         if not (entry_times or appointments or seat_map):
             return None
         return pages.render_form(

@@ -220,7 +220,7 @@ class MyTicketsOperations:
         *,
         sent: bool = False,
     ) -> HttpResponse:
-        request.mail_state = await self._pages.mail_states.of(ANY_ORGANIZER)
+        request.page = request.page._replace(mail_state=await self._pages.mail_states.of(ANY_ORGANIZER))
         return self._pages.render_form(
             request, "my_tickets.html", values, problem, redraws="/tickets", sent=sent
         )

@@ -163,7 +163,7 @@ class TicketDownloads:
             tickets.event,
             tickets.view,
             ticket,
-            request.branding,
+            request.page.branding,
             language,
             self._clock.now_ms(),
         )
@@ -184,7 +184,7 @@ class TicketDownloads:
         return {
             "title": sanitize_multiline(page_view.title),
             "language": language,
-            "organizer": sanitize_multiline(request.branding.name),
+            "organizer": sanitize_multiline(request.page.branding.name),
             "venue": sanitize_multiline(venue or ""),
             "people": [
                 {

@@ -16,6 +16,7 @@ from veltrix.pages.site.event.event_list import PublicEventListPages
 from veltrix.pages.site.event.event_page import EventPages
 from veltrix.pages.site.event.event_previews import EventPreviewOperations
 from veltrix.pages.site.event.event_views import EventViews
+from veltrix.pages.site.event.form_orders import FormOrders
 from veltrix.pages.site.event.legal_page import LegalPages
 from veltrix.pages.site.event.preloading import EventPreloader
 from veltrix.pages.site.event.queue_page import QueuedRegistrationOperations
@@ -185,11 +186,14 @@ def _event_pages(
     ports = base.ports
     lists, views = public_events.lists, public_events.views
     codes = CodeChecks(ports.clock, base.event_cache, base.access_codes)
-    events = EventPages(
-        ports, base.settings, base.links, base.event_cache, base.submitter.gateway, codes,
-        registrations.register, pages, lists, views, _reservations(base, features),
-        features.seat_availability,
+    reservations = _reservations(base, features)
+    orders = FormOrders(
+        ports, base.settings, base.links, base.event_cache, base.submitter.gateway, registrations.register,
+        pages, reservations,
     )  # fmt: skip
+    events = EventPages(
+        ports.clock, base.links, codes, orders, pages, lists, views, reservations, features.seat_availability
+    )
     bookings = BookingPages(
         ports, base.settings, base.signer, base.event_cache, pages, renderer, lists.series,
         features.bookings.operations, views, features.bookings.actions, codes, features.seat_availability,

@@ -15,7 +15,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform, until
+from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
 from veltrix.foundation.commands.intake import Intake, Stage
 from veltrix.foundation.web.problems import Problem
@@ -149,6 +150,55 @@ async def test_returning_visitors_and_other_events_do_not_wait_behind_new_arriva
             *(get("file", "/r/worker.js") for _ in range(20)),
         )
         assert set(answered[-100:]) == {"arrival"}
+
+
+async def plain_form(platform, event):
+    """Return the form of a buyer without JavaScript."""
+    ada = {"name": "Ada", "email": "ada@example.org", "s0.category": "std"}
+    return await blank_form(platform, event) | ada
+
+
+@pytest.mark.parametrize("path", ["/e/{id}", "/e/{organizer}/{slug}", "/embed/{id}"])
+async def test_plain_form_waits_behind_a_backlog_of_orders(path):
+    async with running_platform(fast_settings(queue_shown_after_s=600.0)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 200}], waitlist=None)
+        address = path.format_map((await platform.organizer.get(f"/v1/events/{event}")).json())
+        form = await plain_form(platform, event)
+        *earlier, page = await asyncio.gather(
+            *(post_order(platform, event, f"Fan{number}") for number in range(400)),
+            platform.public.post(address, data=form),
+        )
+        assert Counter(response.status_code for response in earlier) == {201: 200, 409: 200}
+        assert page.status_code == 409
+
+
+async def test_plain_form_counts_towards_the_demand():
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.public.post(f"/e/{event}", data=await plain_form(platform, event))
+        assert platform.service.foundation.demand.estimate(event, registrations=10) == {"std": 10}
+
+
+async def test_queued_form_delays_neither_other_orders_nor_a_form_that_is_only_shown_again(monkeypatch):
+    """Fewer orders start in each step while `other_requests` is above zero."""
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        form = await plain_form(platform, event)
+        intake, turn = platform.service.foundation.submitter.gateway.intake, asyncio.Event()
+
+        async def wait_for_turn(*_):
+            await turn.wait()
+
+        monkeypatch.setattr(intake, "wait_for_turn", AsyncMock(side_effect=wait_for_turn))
+        order = asyncio.create_task(platform.public.post(f"/e/{event}", data=form))
+        await until(lambda: intake.wait_for_turn.await_count)
+        assert intake.other_requests == 0
+        shown_again = await platform.public.post(f"/e/{event}", data=form | {"redraw": "total"})
+        assert shown_again.status_code == 200
+        assert await registrations(platform, event) == []
+        turn.set()
+        assert (await order).status_code == 303
+        assert intake.other_requests == 0
 
 
 async def test_seat_polls_read_the_event_once_a_second(monkeypatch):
