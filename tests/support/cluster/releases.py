@@ -22,6 +22,8 @@ RELEASES = {
     "0.1.0": "c2122e2",
 }
 """The commit of each release, newest first."""
+_FORMER_LIMITS = "PRELOAD_ALL_S|MONITOR_INTERVAL_S|NOTICE_GAUGE_S"
+"""The constants that a season patches, and that releases up to 1.2.0 have in `domain/limits.py`."""
 
 
 def _git(*arguments):
@@ -54,4 +56,5 @@ def copy_support_for_flat_layout(directory):
     for path in copy.rglob("*.py"):
         source = path.read_text("utf-8").replace("veltrix.services.registration", "veltrix.server")
         source = re.sub(r"\bveltrix\.(services|pages|features|foundation|formats)\b", "veltrix", source)
+        source = re.sub(rf"veltrix[\w.]+\.({_FORMER_LIMITS})\b", r"veltrix.domain.limits.\1", source)
         path.write_text(source, "utf-8")

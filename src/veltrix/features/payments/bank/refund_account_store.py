@@ -1,10 +1,9 @@
 """Stores the bank accounts to which refunds can be sent.
 
 Ann pays by bank transfer, and the imported statement gives her "paying" account. Its refund bounces, so the
-account is also stored as "returned". She then types in another one, her "entered" account.
-`refund_list.py` chooses among them. They are stored by payment reference or order id,
-which stay the same if her tickets move to another date. All are encrypted with her key, so erasing her erases
-them.
+account is also stored as "returned". She then types in another one, her "entered" account. `refund_list.py`
+chooses among them. They are stored by payment reference or order id, which stay the same if her tickets move
+to another date. All are encrypted with her key, so erasing her erases them.
 
 Releases up to 0.7.0 instead store one legacy record per registration. It names the account's owner by holder
 version, a counter that rises when the tickets go to another person. Legacy records are still read, and are
