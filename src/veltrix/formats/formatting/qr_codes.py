@@ -7,8 +7,7 @@ The library segno needs about 2 ms for a code with a fixed mask, and several tim
 mask. Scanners read every mask, so the mask is fixed.
 
 Every order needs QR codes, so up to version 10 segno only draws one template per version. This module fills
-in the data and its error correction, in microseconds. With a fixed mask, each data bit always flips the same
-modules, so a ticket's code is computed by XOR from lookup tables.
+in the data and its error correction, in microseconds.
 """
 
 from __future__ import annotations
@@ -127,24 +126,13 @@ def qr_code(text: str) -> QrCode:
     """The code of any text, encoded as UTF-8."""
     if (message := _message(text)) is None:
         return QrCode.from_matrix(_encode_with_segno(text).matrix)
-    return _draw(message.version, message.data)
+    version, data = message
+    return _layout(version).draw(_codewords(data, _BLOCKS[version]))
 
 
 def ticket_qr_code(base_url: str, event: str, ticket: str) -> QrCode:
-    """Return the QR code of a ticket's link.
-
-    An event's links differ only in `ticket`. So start from a precomputed code whose ticket is all zeros (the
-    blank), and flip the modules that each codeword of the real ticket affects.
-    """
-    blank = _blank_ticket(base_url, event, len(ticket))
-    if blank is None or not _ALPHANUMERIC.fullmatch(ticket):
-        return qr_code(ticket_url(base_url, event, ticket))
-    modules, bitmap, prefix, spare_bits, xor_tables = blank
-    # Item 2 of the encoding is the text's bits as an integer. The shift aligns them with the codewords.
-    codewords = (_encode(prefix + ticket)[2] << spare_bits).to_bytes(len(xor_tables))
-    for table, codeword in zip(xor_tables, codewords, strict=True):
-        bitmap ^= table[codeword]
-    return QrCode(modules, bitmap.to_bytes(modules * _row_octets(modules)))
+    """Return the QR code of a ticket's link."""
+    return qr_code(ticket_url(base_url, event, ticket))
 
 
 def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
@@ -247,77 +235,16 @@ def _encode(text: str) -> tuple[_Mode, int, int, int]:
     return _ALPHANUMERIC_MODE, len(data), bits << 6 | values[-1] if odd else bits, 11 * pairs + 6 * odd
 
 
-class _Message(NamedTuple):
-    """The data codewords of a text, which ends after `length` bits."""
-
-    version: int
-    data: bytes
-    length: int
-
-
-def _message(text: str) -> _Message | None:
-    """Encode a text in the smallest version that fits, or return None if it needs a version above 10."""
+def _message(text: str) -> tuple[int, bytes] | None:
+    """Return the smallest version that fits and the data codewords, or None above version 10."""
     mode, count, bits, length = _encode(text)
     for version, blocks in _BLOCKS.items():
         count_bits = mode.count_bits[version > 9]
         total = _MODE_BITS + count_bits + length
         if total <= 8 * sum(blocks.data):
             data = _padded((mode.indicator << count_bits | count) << length | bits, total, sum(blocks.data))
-            return _Message(version, data, total)
+            return version, data
     return None
-
-
-def _draw(version: int, data: bytes) -> QrCode:
-    return _layout(version).draw(_codewords(data, _BLOCKS[version]))
-
-
-class _BlankTicket(NamedTuple):
-    """A precomputed QR code for an event's ticket URL, with all bits of the ticket code set to zero."""
-
-    modules: int
-    bitmap: int
-    """The rows of modules (the code's squares) as one integer."""
-    prefix: str
-    """A prefix that makes a ticket code encode to the same bits as it does within the URL."""
-    spare_bits: int
-    """The number of bits between the end of the ticket code and the next codeword boundary."""
-    xor_tables: list[list[int]]
-    """For each codeword of the ticket code and each of its values, the bits to XOR into `bitmap`."""
-
-
-@lru_cache(maxsize=64)
-def _blank_ticket(base_url: str, event: str, ticket_length: int) -> _BlankTicket | None:
-    url_start = ticket_url(base_url, event, "")
-    zero = "0"
-    prefix = ""
-    if not _ALPHANUMERIC.fullmatch(url_start):
-        zero = prefix = "\0"
-    elif len(url_start) % 2:  # characters are encoded in pairs, and one pair spans URL and ticket
-        url_start, prefix = url_start[:-1] + zero, url_start[-1]
-    if (message := _message(url_start + zero * ticket_length)) is None:
-        return None
-    version, data, end_bit = message
-    first_bit = end_bit - _encode(prefix + zero * ticket_length)[3]
-    tables = [_flipped_modules(version, index) for index in range(first_bit // 8, -(-end_bit // 8))]
-    code = _draw(version, data)
-    return _BlankTicket(code.modules, int.from_bytes(code.octets), prefix, -end_bit % 8, tables)
-
-
-@cache  # the tickets of a public URL need about 20 tables of 60 KB
-def _flipped_modules(version: int, index: int) -> list[int]:
-    """The modules that each value of one data codeword flips."""
-
-    def picture(word: int) -> int:
-        data = bytearray(sum(_BLOCKS[version].data))
-        data[index] = word
-        return int.from_bytes(_draw(version, bytes(data)).octets)
-
-    table = [0]
-    blank = picture(0)
-    for bit in range(8):
-        flipped = picture(1 << bit) ^ blank
-        table += [lower ^ flipped for lower in table]
-    return table
 
 
 def _padded(bits: int, length: int, capacity: int) -> bytes:
@@ -343,7 +270,7 @@ def _codewords(data: bytes, blocks: Blocks) -> bytes:
     return bytes(interleaved + last_words + correction)
 
 
-@lru_cache(maxsize=64)  # the bank transfers to an account differ only in their last blocks
+@lru_cache(maxsize=64)  # an event's tickets, or an account's transfers, differ only in their last blocks
 def _error_correction(block: bytes, size: int) -> bytes:
     """The `size` Reed-Solomon codewords of a block."""
     multiples = _generator_multiples(size)

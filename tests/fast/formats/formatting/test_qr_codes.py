@@ -1,4 +1,4 @@
-"""Tests that our table-based QR encoder matches the segno library, scans correctly and is cheap.
+"""Tests that our QR encoder matches the segno library, scans correctly and is cheap.
 
 The encoder uses segno only to prepare shared tables for each size, with a fixed error correction level
 (`ERROR_CORRECTION_LEVEL`) and mask pattern (`MASK`). In QR terms, a module is one square and a version is a
@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import base64
 import io
-import random
 import re
 import struct
 import tracemalloc
@@ -63,20 +62,6 @@ def test_ticket_code_matches_segno_at_every_size(host, seat, secret):
     text = ticket_url(host, EVENT, ticket)
     code = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
     assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
-
-
-@pytest.mark.parametrize("start", ["https://a", "https://a.example/t"])
-def test_ticket_fast_path_matches_the_general_encoder_at_every_alignment(start):
-    rng = random.Random(77)
-    signer = Signer(b"s" * 32)
-    for length in range(40):
-        host = start + "x" * length
-        event = f"evt_{rng.getrandbits(128):032x}"
-        for ticket in (
-            "small letters",
-            *(signer.ticket(event, rng.getrandbits(32), holder=1) for _ in range(5)),
-        ):
-            assert ticket_qr_code(host, event, ticket) == qr_code(ticket_url(host, event, ticket))
 
 
 @pytest.mark.parametrize(("characters", "longest"), [("A/Z9:", 311), ("x\n", 213)])
