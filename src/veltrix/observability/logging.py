@@ -4,7 +4,8 @@
     log.info("batch_committed", partition=0, offset=41, event=event_id)
 
 The name is in snake_case and says what happened. `fields.py` lists the keys of fields. The key `event` is an
-event that people register for; the name is `message` in the output.
+event that people register for; the name is `message` in the output. structlog reserves `event` for
+the name, so it only renders the console format.
 
 Before `configure`, warnings and errors go to the standard library's logging. A call below the level costs one
 comparison.
@@ -49,16 +50,12 @@ class _State:
 
 
 class Logger:
-    """Logs lines of one service, with bound fields."""
+    """Logs the lines of one service."""
 
-    __slots__ = ("_fields",)
+    __slots__ = ("_service",)
 
-    def __init__(self, fields: Fields) -> None:
-        self._fields = fields
-
-    def bind(self, **fields: Any) -> Logger:
-        """A logger that adds these fields to every line."""
-        return Logger({**self._fields, **fields})
+    def __init__(self, service: str) -> None:
+        self._service = service
 
     def debug(self, message: str, /, **fields: Any) -> None:
         """Log details for troubleshooting, which are hidden by default."""
@@ -96,7 +93,7 @@ class Logger:
 
     def _write(self, level: int, message: str, fields: Fields) -> None:
         bound = _bound.get()
-        entry = {"message": message, **self._fields, **(bound or {}), **fields}
+        entry = {"message": message, "service": self._service, **(bound or {}), **fields}
         _State.written[level] += 1
         _State.sink(level, entry)
 
@@ -130,7 +127,7 @@ class Backoff:
 
 def get_logger(service: str) -> Logger:
     """The logger of a service; can be called at import time."""
-    return Logger({"service": service})
+    return Logger(service)
 
 
 def line_counts() -> dict[str, int]:
@@ -138,18 +135,8 @@ def line_counts() -> dict[str, int]:
     return {name: _State.written[level] for name, level in LEVELS.items()}
 
 
-@contextmanager
-def bound(**fields: Any) -> Iterator[None]:
-    """Add fields, such as a trace id, to all lines of this task and its subtasks inside the block."""
-    token = _bound.set({**(_bound.get() or {}), **fields})
-    try:
-        yield
-    finally:
-        _bound.reset(token)
-
-
 bind: Final = _bound.set
-"""Like `bound`, until the end of the task; cheaper, for tasks that handle a single request."""
+"""Sets the fields, such as a trace id, of all further lines of this task and its subtasks."""
 
 
 @contextmanager

@@ -33,7 +33,7 @@ def lines(out):
 
 
 def test_line_starts_with_standard_keys_followed_by_fields(stream):
-    logs.get_logger("processing").bind(partition=3).info("batch_committed", offset=41, event="evt_1")
+    logs.get_logger("processing").info("batch_committed", partition=3, offset=41, event="evt_1")
     (line,) = lines(stream)
     assert list(line)[:4] == ["time", "level", "service", "message"]
     assert line["time"].endswith("Z")
@@ -107,10 +107,10 @@ async def test_bound_fields_apply_only_to_the_task_and_its_children(stream):
     log = logs.get_logger("registration")
 
     async def request(trace_id):
-        with logs.bound(trace_id=trace_id):
-            await asyncio.sleep(0)
-            log.info("request")
-            await asyncio.create_task(inner())
+        logs.bind({"trace_id": trace_id})
+        await asyncio.sleep(0)
+        log.info("request")
+        await asyncio.create_task(inner())
 
     async def inner():
         log.info("inner")
