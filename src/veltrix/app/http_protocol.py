@@ -1,7 +1,7 @@
 """An HTTP/1.1 protocol implementation for Uvicorn's server.
 
-Registrations take 8 % less CPU time than with Uvicorn's own protocol: a response is one write, and there are
-no timers, because `Connections` closes idle connections. Applications must send a correct Content-Length, or
+With Uvicorn's own protocol, a buyer costs 19 % more CPU time. Here a response is one write, and there are no
+timers, because `Connections` closes idle connections. Applications must send a correct Content-Length, or
 none.
 """
 

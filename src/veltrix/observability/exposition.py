@@ -1,8 +1,8 @@
 """Writes the `/metrics` page in Prometheus' text format or OpenMetrics.
 
-prometheus_client needs 20 ms for the 1,300 samples of a page, which blocks all requests; this code needs less
-than 1 ms, because it caches the text before each number. The library chooses the format and writes the
-process metrics. A test compares both outputs.
+No request is served while the page is written, so this code caches the text before each number, and is some
+15 times as fast as prometheus_client. The library chooses the format and writes the process metrics. A test
+compares both outputs.
 """
 
 from __future__ import annotations

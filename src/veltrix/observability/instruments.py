@@ -1,7 +1,7 @@
 """Metric definitions and the counters, gauges and histograms behind them.
 
-The instruments are for a single thread, the event loop's, and therefore need no locks: a counter takes 0.1 µs
-and a histogram 0.3 µs, against 0.7 and 2 µs in prometheus_client. Only the exposition uses the library.
+The instruments are plain values, which can be set from other components' totals and merged across processes
+(`merged.py`). They are for a single thread, the event loop's, and therefore need no locks.
 """
 
 from __future__ import annotations
