@@ -37,7 +37,7 @@ class Contact(msgspec.Struct):
 class Ticket(msgspec.Struct):
     """A ticket in a registration request."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     attendee: dict[str, str] | None = None
 
 
@@ -45,7 +45,7 @@ class Body(msgspec.Struct):
     """The body of a registration request."""
 
     contact: Contact
-    seats: list[Ticket]
+    tickets: list[Ticket] = msgspec.field(name="seats")
     form_version: int = 1
 
 
@@ -67,12 +67,12 @@ async def register(request: Request) -> Response:
             "seats": [
                 {
                     "number": number * 64 + index,
-                    "category": ticket.category,
+                    "category": ticket.ticket_type,
                     "price": {"amount_minor": 4900, "currency": "EUR"},
                     "status": "active",
                     "ticket": "T1AAAAAAAAAAAAAAAAAAAAAAA",
                 }
-                for index, ticket in enumerate(body.seats)
+                for index, ticket in enumerate(body.tickets)
             ],
             "hold_deadline": None,
             "waitlist_ahead": None,

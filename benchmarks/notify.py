@@ -114,11 +114,11 @@ def build_notice_data(prepared: Stage, people: dict[str, Person], event: Event) 
         notice = Notice(
             f"ntc_{numbered.seq:032x}", numbered.fact.organizer, numbered.fact.event, 0, numbered.seq,
             NoticeKind.CONFIRMED.value, registration.id, registration.person, "email",
-            registration.box.key_id, numbered.log_time_ms,
+            registration.payload.key_id, numbered.log_time_ms,
         )  # fmt: skip
-        person = people[registration.box.key_id]
+        person = people[registration.payload.key_id]
         notice_data.append(
-            NoticeData(notice, numbered.seq, numbered.fact, registration, registration.box, event, person)
+            NoticeData(notice, numbered.seq, numbered.fact, registration, registration.payload, event, person)
         )
     return notice_data
 
@@ -166,7 +166,7 @@ async def raw_posts(target: Sink, body: bytes, count: int) -> tuple[Timing, floa
 async def measure_mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
     """Measure each step of a mail, and all together."""
     payloads = [
-        numbered.fact.registration.box
+        numbered.fact.registration.payload
         for numbered in prepared.facts
         if numbered.fact.registration is not None
     ]

@@ -107,7 +107,7 @@ def spec(people: int) -> EventSpec:
         starts_local="2027-10-01T10:00",
         ends_local="2027-10-01T18:00",
         pools=(PoolSpec("main", people),),
-        categories=(TicketType("std", Text("en", {"en": "Standard"}), ("main",), 4900),),
+        ticket_types=(TicketType("std", Text("en", {"en": "Standard"}), ("main",), 4900),),
     )
 
 

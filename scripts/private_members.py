@@ -1,4 +1,5 @@
-"""A mypy plugin that keeps raw values, which are easily misread, within the packages that own them.
+"""A mypy plugin that keeps raw values, which are easily misread, within the packages that own them. It also
+checks the arguments of `veltrix.domain.values.replace`, as mypy does for `dataclasses.replace`.
 
 An order's list of items mixes people, further members of group tickets, add-ons and donations. An event's
 times stay stored when a postponement abandons them. These fields cannot have private names, because their
@@ -9,8 +10,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from mypy.plugin import AttributeContext, MethodContext, Plugin
-from mypy.types import Type
+from mypy.expandtype import expand_type_by_instance
+from mypy.nodes import ARG_NAMED_OPT, ARG_POS
+from mypy.plugin import AttributeContext, FunctionSigContext, MethodContext, Plugin
+from mypy.types import CallableType, FunctionLike, Instance, Type, get_proper_type
 
 _SOURCE = Path(__file__).resolve().parents[1] / "src" / "veltrix"
 _STORAGE = ("domain", "formats/encoding", "foundation/schemas", "adapters", "lab")
@@ -55,7 +58,7 @@ _TIMES = _Restriction(
 _RESTRICTIONS = {
     f"veltrix.{class_name}.{member}": restriction
     for class_name, members, restriction in (
-        ("domain.orders.registration.Registration", ("seats", "active_tickets"), _ITEMS),
+        ("domain.orders.registration.Registration", ("items", "active_tickets"), _ITEMS),
         ("domain.events.event.EventSpec", ("starts_local", "ends_local"), _TIMES),
         ("domain.events.days.Day", ("starts_local", "ends_local"), _TIMES),
         ("foundation.schemas.events.EventOut", ("starts_at", "ends_at", "start_time", "end_time"), _TIMES),
@@ -65,7 +68,28 @@ _RESTRICTIONS = {
 }
 
 
+def _replace_signature(context: FunctionSigContext) -> FunctionLike:
+    """Accept the keywords of the value's constructor, each of them optionally."""
+    value = get_proper_type(context.api.get_expression_type(context.args[0][0]))
+    method = value.type.get_method("__init__") if isinstance(value, Instance) else None
+    if not (isinstance(value, Instance) and method and isinstance(method.type, CallableType)):
+        return context.default_signature
+    constructor = expand_type_by_instance(method.type, value)
+    return context.default_signature.copy_modified(
+        arg_names=[None, *constructor.arg_names[1:]],
+        arg_types=[value, *constructor.arg_types[1:]],
+        arg_kinds=[ARG_POS, *[ARG_NAMED_OPT] * len(constructor.arg_kinds[1:])],
+        ret_type=value,
+        variables=[],
+    )
+
+
 class _PrivateMembers(Plugin):
+    def get_function_signature_hook(
+        self, fullname: str
+    ) -> Callable[[FunctionSigContext], FunctionLike] | None:
+        return _replace_signature if fullname == "veltrix.domain.values.replace" else None
+
     def get_attribute_hook(self, fullname: str) -> Callable[[AttributeContext], Type] | None:
         return _RESTRICTIONS[fullname].checked_attribute if fullname in _RESTRICTIONS else None
 

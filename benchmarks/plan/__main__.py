@@ -12,7 +12,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
@@ -21,6 +21,7 @@ import psutil
 
 from benchmarks import servers
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.domain.values import replace
 from veltrix.features.planning import inputs
 from veltrix.features.planning.model import load_of
 from veltrix.features.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, busiest, predict

@@ -138,15 +138,15 @@ class PartitionDraw:
         holder = 1 if actor is Actor.REGISTRANT else None
         return self.partition.submit(body, self.event, actor=actor, holder=holder)
 
-    def request(self, *categories: str, **options: Any) -> str:
-        return self.partition.registered(self.event, *categories, **options)
+    def request(self, *ticket_types: str, **options: Any) -> str:
+        return self.partition.registered(self.event, *ticket_types, **options)
 
     def verify(self, entry: str, mailbox: str = "") -> Judgement:
         contact = self.partition.registration(entry).person
         return self.submit(commands.VerifyEntry(entry, contact, mailbox or contact), Actor.REGISTRANT)
 
-    def enter(self, *categories: str, **options: Any) -> str:
-        entry = self.request(*categories, **options)
+    def enter(self, *ticket_types: str, **options: Any) -> str:
+        entry = self.request(*ticket_types, **options)
         decision = self.verify(entry).decision
         assert decision.refusal is None, decision.detail
         return entry

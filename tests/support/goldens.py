@@ -25,7 +25,7 @@ class Goldens:
         assert path.exists(), f"{path} is missing; pytest --regenerate writes it"
         remedy = "is that what you want? pytest --regenerate"
         if frozen:
-            remedy = "released bytes never change; a field that is new needs metadata=ADDED_LATER"
+            remedy = "released bytes never change; a field that is new needs the type AddedLater"
         assert actual == path.read_bytes(), f"differs from {path}; {remedy}"
 
 

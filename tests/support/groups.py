@@ -32,16 +32,16 @@ async def act(event, order, action, /, **body):
     assert response.is_success, response.text
 
 
-async def buy(event, *seats, name="Ada", **fields):
-    order = await event.order(name, seats, **fields)
+async def buy(event, *tickets, name="Ada", **fields):
+    order = await event.order(name, tickets, **fields)
     await act(event, order, "payments", amount_minor=order["payment"]["due_minor"], source="at_door")
     return order
 
 
-async def buy_with_invoice(event, *seats):
+async def buy_with_invoice(event, *tickets):
     admin = {"authorization": f"Bearer {await event.platform.new_key('admin', 'write')}"}
     (await event.platform.organizer.put("/v1/invoice-details", json=SELLER, headers=admin)).raise_for_status()
-    return await buy(event, *seats, invoice={name: SELLER[name] for name in SELLER.keys() - {"vat_id"}})
+    return await buy(event, *tickets, invoice={name: SELLER[name] for name in SELLER.keys() - {"vat_id"}})
 
 
 async def documents(event, order):

@@ -110,15 +110,15 @@ class Sale:
         self.partition.judge = judge_and_record
         ticket_types = make_ticket_type("std", price_minor=10_000, tax_bp=1_900), make_ticket_type("free")
         terms = PaymentTerms(at_door=True, transfer=TRANSFER)
-        self.event = self.partition.create(event_spec(500, categories=ticket_types, payment=terms))
+        self.event = self.partition.create(event_spec(500, ticket_types=ticket_types, payment=terms))
 
     def submit(self, command, **options):
         decision = self.partition.submit(command, self.event, **options).decision
         assert decision.refusal is None, decision.detail
         return decision
 
-    def register(self, *categories):
-        return self.partition.registered(self.event, *categories, payment=PaymentMethod.AT_DOOR)
+    def register(self, *ticket_types):
+        return self.partition.registered(self.event, *ticket_types, payment=PaymentMethod.AT_DOOR)
 
     def pay(self, registration, amount_minor, reference="", **fields):
         person = self.partition.registration(registration).person

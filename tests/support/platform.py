@@ -13,7 +13,6 @@ import json
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from datetime import date, datetime
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -44,6 +43,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
+from veltrix.domain.values import replace
 from veltrix.foundation.commands.settings import Settings
 from veltrix.foundation.web.authentication import new_api_key
 from veltrix.foundation.web.meters import NoMeters
@@ -104,11 +104,13 @@ def new_idempotency_key() -> str:
     return f"key-{next(_numbers):032d}"
 
 
-def order_body(name: str = "Ada", seats: int = 1, category: str = "std", **overrides: Any) -> dict[str, Any]:
+def order_body(
+    name: str = "Ada", tickets: int = 1, ticket_type: str = "std", **overrides: Any
+) -> dict[str, Any]:
     """Return the request body for an order of `seats` tickets of the ticket type `category`."""
     return {
         "contact": {"name": name, "email": f"{name.lower()}@example.org"},
-        "seats": [{"category": category}] * seats,
+        "seats": [{"category": ticket_type}] * tickets,
         **overrides,
     }
 

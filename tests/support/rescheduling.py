@@ -2,7 +2,6 @@
 
 import asyncio
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from email import message_from_bytes, policy
 
 from tests.support.clock import wall_clock
@@ -10,6 +9,7 @@ from tests.support.invitations import InvitingOrganizer
 from tests.support.platform import FAST_SETTINGS, new_idempotency_key, order_body, running_platform
 from tests.support.slots import EVENING, programme_item
 from veltrix.domain.commands import ChangeEvent
+from veltrix.domain.values import replace
 
 PRICED_EVENT = EVENING | {
     "categories": [{"key": "std", "price": {"amount_minor": 2000}}],
@@ -44,9 +44,11 @@ class EventClient:
         assert response.is_success, response.text
         return response.json() if response.content else None
 
-    async def order(self, name="Ada", seats=({"category": "std"},), **fields):
+    async def order(self, name="Ada", tickets=({"category": "std"},), **fields):
         """Place an order, and return the registration with its `link`."""
-        response = await self.platform.register(self.id, order_body(name, **fields) | {"seats": list(seats)})
+        response = await self.platform.register(
+            self.id, order_body(name, **fields) | {"seats": list(tickets)}
+        )
         assert response.is_success, response.text
         return response.json()["registration"] | {"link": response.json()["link"]}
 
@@ -121,6 +123,6 @@ async def store_inactive_codes(platform, event, **changes):
     await EventClient(platform, event).call("PATCH", **changes)
     base = platform.service.foundation
     cached = await base.event_cache.latest(event)
-    command = ChangeEvent(replace(cached.event.spec, codes_by_category=False), cached.event.version)
+    command = ChangeEvent(replace(cached.event.spec, codes_by_ticket_type=False), cached.event.version)
     assert await base.system_commands.submit_one(cached, command)
     await settle()

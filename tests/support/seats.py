@@ -22,7 +22,7 @@ def seat_change_body(*seats: str, first: int = 1) -> dict[str, Any]:
     """Build a request that assigns these seats to consecutive tickets, starting at number `first`."""
     return {
         "seats": [
-            {"seat": ticket_number, "spot": f"Stalls/{spot}"}
-            for ticket_number, spot in enumerate(seats, first)
+            {"seat": ticket_number, "spot": f"Stalls/{seat}"}
+            for ticket_number, seat in enumerate(seats, first)
         ]
     }

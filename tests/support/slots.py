@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 
-def programme_item(key: str, time: str, category: str = "tour", **slot_overrides: Any) -> dict[str, Any]:
+def programme_item(key: str, time: str, ticket_type: str = "tour", **slot_overrides: Any) -> dict[str, Any]:
     """Build a programme item with three half-hour slots, each for one ticket of the type `category`."""
-    slots = {"key": key, "minutes": 30, "count": 3, "capacity": 1, "categories": [category]}
+    slots = {"key": key, "minutes": 30, "count": 3, "capacity": 1, "categories": [ticket_type]}
     return {"time": time, "title": key.title(), "slots": slots | slot_overrides}
 
 
@@ -59,8 +59,8 @@ def slot_order_body(name: str, entry: str, *tours: str, tickets: int = 1) -> dic
     "tour/2".
     """
     addons = [{"category": "tour", "slot": slot} for slot in tours]
-    seat = {"category": "std", "timed_addons": addons} | ({"slot": entry} if entry else {})
-    return {"contact": {"name": name, "email": f"{name.lower()}@example.org"}, "seats": [seat] * tickets}
+    ticket = {"category": "std", "timed_addons": addons} | ({"slot": entry} if entry else {})
+    return {"contact": {"name": name, "email": f"{name.lower()}@example.org"}, "seats": [ticket] * tickets}
 
 
 DAY_TICKETS = {

@@ -8,7 +8,6 @@ key.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,6 +15,7 @@ from veltrix.config.checks import contradictions
 from veltrix.config.kinds import InvalidSetting
 from veltrix.config.model import SETTINGS, Config
 from veltrix.config.sources import ConfigError, Origin, Problem, Source, closest_name, format_value
+from veltrix.domain.values import replace
 
 CLUSTER_SETTING_KEYS: Final = (
     "http.wait_default",

@@ -8,11 +8,11 @@ integer. Invitations are counted like the codes of a batch.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.values import replace
 
 REBOOKED_PREFIX: Final = "~"
 """Prefix of a code carried over by a rebooking. Its use is counted at the original occurrence."""
@@ -41,18 +41,18 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
 def locked_ticket_types(spec: EventSpec) -> frozenset[str]:
     """Return the keys of the ticket types that require a code; "" stands for the whole event."""
     # In events from the first release, any code locks the whole event.
-    if not spec.codes_by_category:
+    if not spec.codes_by_ticket_type:
         return frozenset([""]) if spec.access_codes else frozenset()
-    locked = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code}
+    locked = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.needs_code}
     for code in (*spec.access_codes, *(batch.effect for batch in spec.code_batches)):
         if code.locks:
-            locked.update(code.categories or ("",))
+            locked.update(code.ticket_types or ("",))
     return frozenset(locked)
 
 
 def codes_of_rebooked(registration: Registration) -> list[str]:
     """Return the codes that still count as used here after tickets were rebooked to another occurrence."""
-    codes = [ticket.code for ticket in registration.seats if ticket.rebooked]
+    codes = [ticket.code for ticket in registration.items if ticket.rebooked]
     return [code for code in (*codes, registration.access_code) if code] if codes else []
 
 
@@ -91,14 +91,14 @@ def count_invitation(uses: dict[str, int], number: int, change: int) -> None:
 
 def has_inactive_batches(spec: EventSpec) -> bool:
     """Whether the event has single-use codes, but the first release's code rules, which ignore them."""
-    return bool(spec.code_batches) and not spec.codes_by_category
+    return bool(spec.code_batches) and not spec.codes_by_ticket_type
 
 
 def locked_by_activation(spec: EventSpec) -> list[TicketType]:
     """Return the public ticket types that need a code once the event's batches are active."""
-    locked = locked_ticket_types(replace(spec, codes_by_category=True))
+    locked = locked_ticket_types(replace(spec, codes_by_ticket_type=True))
     return [
         ticket_type
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if not ticket_type.hidden and locked & {"", ticket_type.key}
     ]

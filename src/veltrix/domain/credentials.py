@@ -7,8 +7,6 @@ A link must stop working when Ada transfers her ticket to Ben. Her registration 
 the holder version (`holder`), which each transfer raises. The tag covers this counter, but the token does not
 contain it. So callers parse a token (`read_*`), look up the current holder version, and then check the tag
 (`verify_*`). Tokens that need no lookup are verified by `read_*` itself.
-
-Throughout, `seat` is a ticket's number within its event.
 """
 
 from __future__ import annotations
@@ -52,7 +50,7 @@ class TicketLink(NamedTuple):
     """The content of the private link of a single ticket: a tag that must still be verified."""
 
     registration: str
-    seat: int
+    ticket_number: int
     tag: bytes
 
 
@@ -64,7 +62,7 @@ class Offer(NamedTuple):
     """A parsed offer to transfer a ticket. The tag must still be verified."""
 
     registration: str
-    seat: int
+    ticket_number: int
     until_h: int
     """The expiry time, in hours since the epoch."""
     tag: bytes
@@ -88,9 +86,9 @@ class InvitationLink(NamedTuple):
 
 
 class TicketCode(NamedTuple):
-    """The content of a ticket code: the ticket's number (`seat`), and a tag that must still be verified."""
+    """The content of a ticket code: the ticket's number, and a tag that must still be verified."""
 
-    seat: int
+    ticket_number: int
     tag: bytes
 
 
@@ -215,9 +213,9 @@ class Signer:
         """Return a code that appears only in mails to this contact, and so proves that they receive them."""
         return _encode(self._mail_codes.sign(id_bytes(registration) + person.encode(), holder)).lower()
 
-    def ticket_link(self, registration: str, seat: int, holder: int) -> str:
-        """Return the private link of ticket number `seat`, for that ticket's holder version."""
-        raw = id_bytes(registration) + seat.to_bytes(4, "big")
+    def ticket_link(self, registration: str, ticket_number: int, holder: int) -> str:
+        """Return a ticket's private link for this holder version."""
+        raw = id_bytes(registration) + ticket_number.to_bytes(4, "big")
         return TICKET_LINK_PREFIX + _encode(raw + self._ticket_links.sign(raw, holder)).lower()
 
     def read_ticket_link(self, text: str) -> TicketLink | None:
@@ -230,7 +228,7 @@ class Signer:
 
     def verify_ticket_link(self, link: TicketLink, holder: int) -> bool:
         """Whether the link belongs to the ticket's current holder."""
-        raw = id_bytes(link.registration) + link.seat.to_bytes(4, "big")
+        raw = id_bytes(link.registration) + link.ticket_number.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._ticket_links.sign(raw, holder))
 
     def order_link(self, registration: str, holder: int) -> str:
@@ -252,7 +250,7 @@ class Signer:
     def offer(
         self,
         registration: str,
-        seat: int,
+        ticket_number: int,
         holders: tuple[int, int],
         until_h: int,
         *,
@@ -263,7 +261,9 @@ class Signer:
         `holders` are the holder versions of the registration and the ticket; a change of either voids it.
         """
         raw = (
-            id_bytes(registration) + seat.to_bytes(4, "big") + _encode_expiry(until_h, by_contact=by_contact)
+            id_bytes(registration)
+            + ticket_number.to_bytes(4, "big")
+            + _encode_expiry(until_h, by_contact=by_contact)
         )
         return OFFER_PREFIX + _encode(raw + self._offers.sign(raw + _encode_holder_versions(holders))).lower()
 
@@ -286,7 +286,7 @@ class Signer:
     def verify_offer(self, offer: Offer, holders: tuple[int, int]) -> bool:
         """Whether the offer was made by the ticket's present holder."""
         until = _encode_expiry(offer.until_h, by_contact=offer.by_contact)
-        raw = id_bytes(offer.registration) + offer.seat.to_bytes(4, "big") + until
+        raw = id_bytes(offer.registration) + offer.ticket_number.to_bytes(4, "big") + until
         return hmac.compare_digest(offer.tag, self._offers.sign(raw + _encode_holder_versions(holders)))
 
     def payer_token(self, registration: str, holder: int) -> str:
@@ -337,9 +337,9 @@ class Signer:
         raw = id_bytes(link.event) + link.number.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._invitations.sign(raw + person.encode()))
 
-    def ticket(self, event: str, seat: int, holder: int) -> str:
-        """Return the code of ticket number `seat` for its current holder."""
-        number = seat.to_bytes(4, "big")
+    def ticket_code(self, event: str, ticket_number: int, holder: int) -> str:
+        """Return a ticket's code for its current holder."""
+        number = ticket_number.to_bytes(4, "big")
         return TICKET_PREFIX + _encode(number + self._tickets.sign(id_bytes(event) + number, holder))
 
     def read_ticket(self, text: str) -> TicketCode | None:
@@ -363,7 +363,7 @@ class Signer:
 
     def verify_ticket(self, ticket: TicketCode, event: str, holder: int) -> bool:
         """Whether the code belongs to the current holder of a ticket for this event."""
-        payload = id_bytes(event) + ticket.seat.to_bytes(4, "big")
+        payload = id_bytes(event) + ticket.ticket_number.to_bytes(4, "big")
         return hmac.compare_digest(ticket.tag, self._tickets.sign(payload, holder))
 
     def receipt(self, command: str, partition: int, offset: int) -> str:
@@ -428,11 +428,11 @@ def read_short_event(text: str) -> str | None:
     return None if raw is None else EVENT + raw.hex()
 
 
-def ticket_url(base_url: str, event: str, ticket: str) -> str:
+def ticket_url(base_url: str, event: str, ticket_code: str) -> str:
     """The URL in a ticket's QR code. Capital letters make the code smaller."""
     scheme, _, rest = base_url.partition("://")
     host, slash, path = rest.partition("/")
-    return f"{scheme}://{host}".upper() + f"{slash}{path}/T/{short_event(event)}/{ticket}"
+    return f"{scheme}://{host}".upper() + f"{slash}{path}/T/{short_event(event)}/{ticket_code}"
 
 
 def _encode_holder_versions(holders: tuple[int, int]) -> bytes:

@@ -91,7 +91,7 @@ PROMOTION_TRIGGERS = frozenset(
         FactKind.EVENT_CHANGED,
         FactKind.EVENT_OPENED,
         FactKind.REGISTRATION_CANCELLED,
-        FactKind.REGISTRATION_SEAT_CANCELLED,
+        FactKind.REGISTRATION_TICKET_CANCELLED,
         FactKind.REGISTRATION_EXPIRED,
         FactKind.REGISTRATION_RELEASED,
         FactKind.REGISTRATION_DELETED,
@@ -288,7 +288,7 @@ def _first_decision(
     body = envelope.body
     first_fact = result.facts[0] if result.facts else None
     if result.refusal is None:
-        payload = getattr(body, "box", None)
+        payload = getattr(body, "payload", None)
         key_id = None if payload is None else payload.key_id
     else:
         key_id = unused_keys(envelope)
@@ -359,17 +359,17 @@ def _duplicate_decision(
 def unused_keys(envelope: Envelope) -> str | None:
     """Return the encryption key ids of a command that was not accepted, joined by `KEY_SEPARATOR`.
 
-    Each command's personal data (`box`) has its own key. No registration will refer to these keys, so the
-    decision lists them for later destruction.
+    Each command's personal data has its own key. No registration will refer to these keys, so the decision
+    lists them for later destruction.
     """
-    if envelope.box is None:
+    if envelope.payload is None:
         return None
-    keys = [envelope.box.key_id]
+    keys = [envelope.payload.key_id]
     body = envelope.body
     if isinstance(body, Register) and body.guests:
-        keys += [guest.box.key_id for guest in body.guests if guest is not None]
+        keys += [guest.payload.key_id for guest in body.guests if guest is not None]
     if isinstance(body, Register) and body.invoice:
-        keys.append(body.invoice.box.key_id)
+        keys.append(body.invoice.payload.key_id)
     return KEY_SEPARATOR.join(keys)
 
 

@@ -44,7 +44,7 @@ class FactKind(StrEnum):
     """A registration on the waitlist got its seats; the fact names those it passed, and why."""
     REGISTRATION_CANCELLED = "registration.cancelled"
     """A registration was cancelled as a whole."""
-    REGISTRATION_SEAT_CANCELLED = "registration.seat_cancelled"
+    REGISTRATION_TICKET_CANCELLED = "registration.seat_cancelled"
     """One seat was cancelled."""
     REGISTRATION_EXPIRED = "registration.expired"
     """A hold expired."""
@@ -53,7 +53,7 @@ class FactKind(StrEnum):
     REGISTRATION_HOLD_EXTENDED = "registration.hold_extended"
     """A hold got a later deadline."""
     REGISTRATION_MOVED = "registration.moved"
-    """One seat moved to another category, or tickets got other spots (reason `spots_changed`)."""
+    """One ticket changed its type, or tickets got other seats (reason `spots_changed`)."""
     REGISTRATION_TRANSFERRED = "registration.transferred"
     """A registration or one seat was transferred to another person."""
     REGISTRATION_CHANGED = "registration.changed"
@@ -62,9 +62,9 @@ class FactKind(StrEnum):
     removed. With `test_payment`, money that was paid with a test key was taken out of the books. With
     `private`, only metadata or the form version changed. With `consent_withdrawn`, the contact unsubscribed
     from news."""
-    SEAT_CHECKED_IN = "seat.checked_in"
+    TICKET_CHECKED_IN = "seat.checked_in"
     """A ticket was checked in."""
-    SEAT_CHECK_IN_UNDONE = "seat.check_in_undone"
+    TICKET_CHECK_IN_UNDONE = "seat.check_in_undone"
     """A check-in was undone."""
     PERSON_ERASED = "person.erased"
     """A person was erased; their keys are destroyed before this fact is published."""
@@ -312,7 +312,7 @@ class Fact:
     organizer: str
     registration: Registration | None = None
     event_after: Event | None = None
-    seat: int | None = None
+    ticket_number: int | None = None
     """A ticket's number. If `restored_ms` is set, it is the event's next ticket number."""
     person: str | None = None
     """The keyed hash of the e-mail address of the person concerned."""
@@ -338,7 +338,7 @@ class Fact:
 
     def is_about(self, item: Ticket) -> bool:
         """Whether the fact names the item or its group ticket."""
-        return any(number in (item.number, item.part_of) for number in self.together or (self.seat,))
+        return any(number in (item.number, item.part_of) for number in self.together or (self.ticket_number,))
 
 
 @dataclass(slots=True)

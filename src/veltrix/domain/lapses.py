@@ -1,8 +1,7 @@
 """Tracks when tickets lapse, which means that their days or their time slot are over or cancelled.
 
 For example, somebody who still waits for a festival's Friday ticket on Saturday is removed from the waitlist.
-The time depends on the sales channel, because organizers may still issue tickets for a past day. An order's
-tickets and add-ons are stored in `order.seats`.
+The time depends on the sales channel, because organizers may still issue tickets for a past day.
 """
 
 from __future__ import annotations
@@ -49,9 +48,9 @@ class Lapses:
         """
         until_ms = self.offered_until_ms(item.kind, channel)
         if item.addon:
-            ticket = next(other for other in order.seats if other.number == item.addon.ticket)
+            ticket = next(other for other in order.items if other.number == item.addon.ticket)
             return until_ms if item.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
-        ticket_type = self._spec.ticket_type(item.category)
+        ticket_type = self._spec.ticket_type(item.ticket_type)
         # `valid_days` is None for "all days", and empty for "only the booked slots".
         if item.slot or ticket_type is None or ticket_type.valid_days != ():
             return until_ms
@@ -66,7 +65,7 @@ class Lapses:
         """Return when each waitlisted ticket lapses, by ticket number."""
         return {
             ticket.number: self.ticket_until_ms(order, ticket, SalesChannel.WAITLIST)
-            for ticket in order.seats
+            for ticket in order.items
             if ticket.active and not (order.status in SEATED and ticket.has_place)
         }
 

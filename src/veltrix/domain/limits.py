@@ -62,9 +62,9 @@ PROGRAMME_MAX: Final = 100
 PROGRAMME_DAYS_MAX: Final = 60
 SLUG_MAX_CHARS: Final = 64
 POOLS_MAX: Final = 50
-CATEGORIES_MAX: Final = 50
-POOLS_PER_CATEGORY_MAX: Final = 12
-POOLS_PER_CATEGORY_BASE_MAX: Final = 5  # under the base rules
+TICKET_TYPES_MAX: Final = 50
+POOLS_PER_TICKET_TYPE_MAX: Final = 12
+POOLS_PER_TICKET_TYPE_BASE_MAX: Final = 5  # under the base rules
 CAPACITY_MAX: Final = 10_000_000
 ONLINE_SEATS: Final = 10_000  # of a new online event, unless the organizer enters a number
 WINDOWS_MAX: Final = 20
@@ -92,7 +92,7 @@ HALL_ROWS_MAX: Final = 2_000
 HALL_CELLS_MAX: Final = 30_000  # seats and aisles
 ROW_CELLS_MAX: Final = 300
 SECTION_NAME_MAX_CHARS: Final = 60
-SPOT_KEY_MAX_CHARS: Final = 100
+SEAT_KEY_MAX_CHARS: Final = 100
 SEAT_LISTS_CACHED: Final = 64
 """Rendered lists of seats, each for one part of a hall, one price area and one language."""
 HALLS_CACHED: Final = 32
@@ -153,8 +153,8 @@ SERIES_RULE_MAX_CHARS: Final = 4_000  # with pasted EXDATE lines; also of one su
 SERIES_WARN_DAYS_MAX: Final = 90
 BOOKING_HOLD_S: Final = 24 * 3600  # how long a free date is held while the booking's other dates are decided
 BOOKED_DATES_MAX: Final = 100
-CARD_VISITS_MAX: Final = 200
-CARD_MONTHS_MAX: Final = 60
+PASS_VISITS_MAX: Final = 200
+PASS_MONTHS_MAX: Final = 60
 PASS_EXTENSION_DAYS: Final = 30  # the least time for using a visit whose date was cancelled
 WITHDRAWAL_DAYS: Final = 14  # Directive 2011/83/EU, Article 9
 
@@ -191,11 +191,11 @@ INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
 INVITATION_REVIEW_DELAY_S: Final = 2.5  # answers that arrive within this time share a review
 
 # -- a registration ------------------------------------------------------------------------------
-SEATS_PER_PERSON_MAX: Final = 1_000_000
-SEATS_PER_REGISTRATION_MAX: Final = 50
-SEATS_PER_REGISTRATION: Final = 10  # the default
+TICKETS_PER_PERSON_MAX: Final = 1_000_000
+TICKETS_PER_REGISTRATION_MAX: Final = 50
+TICKETS_PER_REGISTRATION: Final = 10  # the default
 ADDONS_PER_TICKET_MAX: Final = 10
-ORDER_ITEMS_MAX: Final = SEATS_PER_REGISTRATION_MAX * (
+ORDER_ITEMS_MAX: Final = TICKETS_PER_REGISTRATION_MAX * (
     1 + ADDONS_PER_TICKET_MAX + TIMED_ADDONS_PER_TICKET_MAX
 )
 OFFER_DAYS: Final = 14
@@ -237,12 +237,12 @@ PROVISIONAL_HOLD_S: Final = 30 * 60  # greylisting can delay the confirmation ma
 PROVISIONAL_PROMOTED_HOLD_S: Final = 24 * 3600
 ASKED_TO_CONFIRM_HOLD_S: Final = 24 * 3600
 ASKED_TO_CONFIRM_TRANSFER_HOLD_S: Final = 4 * 24 * 3600  # a transfer takes two working days and a weekend
-UNPAID_MAILBOX_SEATS: Final = 10
-UNPAID_CLASS_SEATS: Final = 40  # the console's default where nobody can pay before the event
+UNPAID_MAILBOX_TICKETS: Final = 10
+UNPAID_CLASS_TICKETS: Final = 40  # the console's default where nobody can pay before the event
 SUSPICIOUS_ORDERS: Final = 3  # the fewest unpaid orders that make a mailbox or network suspicious
 SUSPICIOUS_PERCENT: Final = 20  # the share of all seats that those orders must hold
-SUSPICIOUS_MAILBOX_SEATS: Final = 8  # for a mailbox, this many seats also suffice
-SUSPICIOUS_SEATS_MIN: Final = 5  # fewer seats are never suspicious
+SUSPICIOUS_MAILBOX_TICKETS: Final = 8  # for a mailbox, this many seats also suffice
+SUSPICIOUS_TICKETS_MIN: Final = 5  # fewer seats are never suspicious
 TURNED_AWAY_SHOWN_MS: Final = 3 * 24 * 3600 * 1000
 
 # -- prices, payments and refunds ----------------------------------------------------------------
@@ -618,9 +618,9 @@ KEYS_RESERVED_LOW: Final = 20_000
 REFUSED_KEYS_DAYS: Final = 30
 
 # -- restores and the replica --------------------------------------------------------------------
-RESTORE_SKIPPED_SEATS_MIN: Final = 10_000
-RESTORE_SKIPPED_SEATS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
-RESTORE_SKIPPED_SEATS_MAX: Final = 900_000_000  # forms and wallets take nine digits
+RESTORE_SKIPPED_TICKETS_MIN: Final = 10_000
+RESTORE_SKIPPED_TICKETS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
+RESTORE_SKIPPED_TICKETS_MAX: Final = 900_000_000  # forms and wallets take nine digits
 RESTORE_SKIPPED_KEYS: Final = 2**30  # at least
 RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replaying a log depends on both
 RESTORE_HOLDER_FLOOR_MAX: Final = 900_000_000  # wallets take nine digits

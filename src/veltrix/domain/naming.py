@@ -17,6 +17,6 @@ def ticket_title(spec: EventSpec, ticket_type: TicketType, slot: Slot | None, la
         return title
     if ticket_type.addon_to is not None:
         return slot.title.best(language)
-    offered = (item for item in spec.programme if item.slots and ticket_type.key in item.slots.categories)
+    offered = (item for item in spec.programme if item.slots and ticket_type.key in item.slots.ticket_types)
     has_choice = any(item.title != slot.title for item in offered)
     return f"{title} · {slot.title.best(language)}" if has_choice else title

@@ -3,13 +3,13 @@
 Ada registers herself and Ben, so she is the registration's contact. There are three kinds of audience:
 
 - `addressees`: when the registration changes, Ada is notified. Ben hears about his ticket only if it has his
-  own address, which is stored encrypted in the ticket's `box`.
+  own address, which is stored encrypted in the ticket's `payload`.
 - `buyer_notices`: if Ada pays and then transfers the tickets, she becomes a previous holder, but still gets
   the notices about her money and invoices. Her order id tells her money from the new holder's.
 - `fan_out`: when the event moves or is cancelled, everybody is notified.
 
 Refusals cause no notice, because the response already reported them. Neither do check-ins, nor creating,
-opening or closing an event. `Registration.seats` holds the tickets, and `Fact.seat` is a ticket's number.
+opening or closing an event.
 """
 
 from __future__ import annotations
@@ -133,7 +133,7 @@ _ATTENDEE_NOTICES: Final = {
     FactKind.REGISTRATION_PROMOTED: NoticeKind.TICKET,
     FactKind.REGISTRATION_MOVED: NoticeKind.TICKET,
     FactKind.REGISTRATION_CANCELLED: NoticeKind.TICKET_WITHDRAWN,
-    FactKind.REGISTRATION_SEAT_CANCELLED: NoticeKind.TICKET_WITHDRAWN,
+    FactKind.REGISTRATION_TICKET_CANCELLED: NoticeKind.TICKET_WITHDRAWN,
     FactKind.REGISTRATION_EXPIRED: NoticeKind.TICKET_WITHDRAWN,
     FactKind.REGISTRATION_RELEASED: NoticeKind.TICKET_WITHDRAWN,
 }
@@ -182,7 +182,7 @@ _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRA
 
 # For the same attendees: what happens to an add-on of their ticket.
 _ADDON_NOTICES: Final = {
-    FactKind.REGISTRATION_SEAT_CANCELLED: NoticeKind.SEAT_CANCELLED,
+    FactKind.REGISTRATION_TICKET_CANCELLED: NoticeKind.TICKET_CANCELLED,
     FactKind.REGISTRATION_MOVED: NoticeKind.MOVED,
     FactKind.ADDON_CHOSEN: NoticeKind.ADDON_CHOSEN,
     FactKind.ADDON_PROMOTED: NoticeKind.ADDON_PROMOTED,
@@ -229,7 +229,7 @@ def addressees(fact: Fact) -> list[Addressee]:
         return list(_unverified_addressees(fact, registration))
     recipients = _affected_holders(fact, registration)
     if _contact_has_new_invoice(registration) and all(
-        addressee.key_id != registration.box.key_id for addressee in recipients
+        addressee.key_id != registration.payload.key_id for addressee in recipients
     ):
         return _deduplicate([*recipients, _contact(NoticeKind.INVOICE, registration)])
     return recipients
@@ -261,7 +261,7 @@ def paying_previous_holders(registration: Registration) -> list[Buyer]:
     if account is UNSET or not account.buyers:
         return []
     ticket_numbers = {ticket.number for ticket in registration.active_tickets()}
-    payment_ids = {funds.payment for funds in account.funds if funds.seat in ticket_numbers}
+    payment_ids = {funds.payment for funds in account.funds if funds.ticket_number in ticket_numbers}
     payers = {payment.payer for payment in account.payments if payment.id in payment_ids}
     return [buyer for buyer in account.buyers if buyer.order in payers]
 
@@ -350,7 +350,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         return _deduplicate(_transfer_addressees(fact, registration))
     kind = _CONTACT_NOTICES.get(fact.kind)
-    if kind is None or fact.reason in _SILENT_REASONS or fact.seat in fact.together[1:]:
+    if kind is None or fact.reason in _SILENT_REASONS or fact.ticket_number in fact.together[1:]:
         return []
     if registration.booking is not UNSET and fact.kind in _SILENT_IN_BOOKING:
         return []
@@ -365,12 +365,14 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         return _deduplicate(_attendees(fact, registration))
     if fact.reason in _RESEND_REASONS:
         return _resend_addressees(fact, registration)
-    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # edited via a ticket link
+    if (
+        fact.kind is FactKind.REGISTRATION_CHANGED and fact.ticket_number is not None
+    ):  # edited via a ticket link
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
             _attendee(kind, registration, ticket)
-            for ticket in registration.seats
-            if ticket.number == fact.seat
+            for ticket in registration.items
+            if ticket.number == fact.ticket_number
         ]
     if kind is NoticeKind.PROMOTED and registration.status is RegistrationStatus.HELD:
         kind = NoticeKind.PROMOTED_HELD
@@ -381,7 +383,10 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.reason == DRAWN and drawn_place(registration):
         kind = _DRAW_RESULTS.get(kind, kind)
     recipients = [_contact(kind, registration)]
-    if any(ticket.box is not None for ticket in registration.seats) and registration.status not in UNDECIDED:
+    if (
+        any(ticket.payload is not None for ticket in registration.items)
+        and registration.status not in UNDECIDED
+    ):
         recipients.extend(_attendees(fact, registration))
         return _deduplicate(recipients)
     return recipients
@@ -403,8 +408,8 @@ def reissued_attendee_tickets(fact: Fact) -> list[Ticket]:
     """
     if fact.reason != ADDRESS_CORRECTED or fact.previous is None or fact.registration is None:
         return []
-    pairs = zip(fact.previous.seats, fact.registration.seats, strict=True)
-    return [after for before, after in pairs if after.box is not None and after.holder != before.holder]
+    pairs = zip(fact.previous.items, fact.registration.items, strict=True)
+    return [after for before, after in pairs if after.payload is not None and after.holder != before.holder]
 
 
 def fan_out(fact: Fact) -> NoticeKind | None:
@@ -622,7 +627,7 @@ def all_addressees(registration: Registration, kind: NoticeKind) -> list[Address
     recipients = [_contact(kind, registration)]
     if registration.status in UNDECIDED:
         return recipients
-    recipients.extend(_attendee(kind, registration, ticket) for ticket in registration.seats if ticket.active)
+    recipients.extend(_attendee(kind, registration, ticket) for ticket in registration.items if ticket.active)
     return _deduplicate(addressee for addressee in recipients if addressee.key_id)
 
 
@@ -640,25 +645,25 @@ def _transfer_addressees(fact: Fact, after: Registration) -> Iterator[Addressee]
     The new holder comes first, so that someone who transfers to themselves gets the new link and codes.
     """
     before = fact.previous
-    if fact.seat is None:
+    if fact.ticket_number is None:
         yield _contact(NoticeKind.RECEIVED, after)
         if before is not None:
             yield _contact(NoticeKind.HANDED_OVER, before)
-            retained_numbers = {ticket.number for ticket in after.seats if ticket.box is not None}
-            for ticket in before.seats:
-                if ticket.active and ticket.box is not None and ticket.number not in retained_numbers:
+            retained_numbers = {ticket.number for ticket in after.items if ticket.payload is not None}
+            for ticket in before.items:
+                if ticket.active and ticket.payload is not None and ticket.number not in retained_numbers:
                     yield _attendee(NoticeKind.TICKET_WITHDRAWN, before, ticket)
         return
-    for ticket in after.seats:
+    for ticket in after.items:
         # A ticket that was passed on has a registration of its own, whose fact tells the new holder.
-        if ticket.number == fact.seat and ticket.box is not None and ticket.passed_on is UNSET:
-            yield Addressee(NoticeKind.TICKET, after, ticket.box.key_id, fact.person)
+        if ticket.number == fact.ticket_number and ticket.payload is not None and ticket.passed_on is UNSET:
+            yield Addressee(NoticeKind.TICKET, after, ticket.payload.key_id, fact.person)
     if before is not None and after.status is RegistrationStatus.CANCELLED:  # that was the last ticket
         yield _contact(NoticeKind.HANDED_OVER, before)
     else:
-        yield _contact(NoticeKind.SEAT_HANDED_OVER, after)
-    for ticket in before.seats if before is not None else ():
-        if ticket.number == fact.seat and ticket.box is not None:
+        yield _contact(NoticeKind.TICKET_HANDED_OVER, after)
+    for ticket in before.items if before is not None else ():
+        if ticket.number == fact.ticket_number and ticket.payload is not None:
             assert before is not None
             kind = NoticeKind.TICKET_WITHDRAWN if ticket.person is UNSET else NoticeKind.HANDED_OVER
             yield _attendee(kind, before, ticket)
@@ -675,7 +680,7 @@ def _has_new_invoice(registration: Registration, order: str) -> bool:
 
 def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     """Yield the attendees with their own data whose ticket or add-on the fact concerns."""
-    for number in fact.together or (fact.seat,):
+    for number in fact.together or (fact.ticket_number,):
         yield from _attendees_of_item(fact, registration, number)
 
 
@@ -696,16 +701,16 @@ def _attendees_of_item(fact: Fact, registration: Registration, number: int | Non
     )
     ticket_numbers = {ticket}
     if (
-        fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
+        fact.kind in (FactKind.REGISTRATION_TICKET_CANCELLED, FactKind.REGISTRATION_MOVED)
         and fact.reason != SEATS_CHANGED
     ):
-        ticket_numbers.update(ticket.number for ticket in registration.seats if ticket.part_of == number)
+        ticket_numbers.update(ticket.number for ticket in registration.items if ticket.part_of == number)
     if fact.reason == SEATS_CHANGED and fact.previous is not None:
         ticket_numbers.update(
             dict(registration.reserved_seats().items() - fact.previous.reserved_seats().items())
         )
-    for attendee_ticket in registration.seats:
-        if attendee_ticket.box is None or (is_brief_hold and attendee_ticket.person is not UNSET):
+    for attendee_ticket in registration.items:
+        if attendee_ticket.payload is None or (is_brief_hold and attendee_ticket.person is not UNSET):
             continue
         if attendee_ticket.number in tickets_with_expired_addons:
             yield _attendee(NoticeKind.ADDON_EXPIRED, registration, attendee_ticket)
@@ -719,18 +724,18 @@ def _expired_addons(registration: Registration) -> frozenset[int]:
     """The tickets that lost an add-on because it was not paid in time."""
     return frozenset(
         ticket.addon.ticket
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.addon is not UNSET and ticket.addon.status is AddOnStatus.EXPIRED
     )
 
 
 def _contact(kind: NoticeKind, registration: Registration) -> Addressee:
-    return Addressee(kind, registration, registration.box.key_id, registration.person)
+    return Addressee(kind, registration, registration.payload.key_id, registration.person)
 
 
 def _attendee(kind: NoticeKind, registration: Registration, ticket: Ticket) -> Addressee:
     person = None if ticket.person is UNSET else ticket.person
-    return Addressee(kind, registration, ticket.box.key_id if ticket.box is not None else "", person)
+    return Addressee(kind, registration, ticket.payload.key_id if ticket.payload is not None else "", person)
 
 
 def _deduplicate(recipients: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:

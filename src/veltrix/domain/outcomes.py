@@ -1,8 +1,6 @@
 """The result of a command: accepted with facts, or refused for one of a list of reasons.
 
-Commands are read as records from a log, and one `Decision` is stored for each log offset. In the published
-refusal codes, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat, `card` a pass and
-`practice` test mode.
+Commands are read as records from a log, and one `Decision` is stored for each log offset.
 
 To add a refusal:
 
@@ -59,12 +57,12 @@ class Refusal(StrEnum):
     HOLD_NOT_DUE = "hold_not_due"
     ORGANIZER_MUST_CONFIRM = "organizer_must_confirm"
     ORGANIZER_MUST_CHANGE = "organizer_must_change"
-    UNKNOWN_SEAT = "unknown_seat"
-    SEAT_CHECKED_IN = "seat_checked_in"
+    UNKNOWN_TICKET = "unknown_seat"
+    TICKET_CHECKED_IN = "seat_checked_in"
     TICKET_REPLACED = "ticket_replaced"
-    PRACTICE_TICKET = "practice_ticket"
+    TEST_MODE_TICKET = "practice_ticket"
     NOT_CONFIRMED = "not_confirmed"
-    CARD_USED_UP = "card_used_up"
+    PASS_USED_UP = "card_used_up"  # noqa: S105 - not a password
     REFUND_IN_PROGRESS = "refund_in_progress"
     NOT_ON_LIST = "not_on_list"
     LIST_NOT_OPEN = "list_not_open"
@@ -72,8 +70,8 @@ class Refusal(StrEnum):
     NOT_CHECKED_IN = "not_checked_in"
     # the request
     FORM_VERSION_OUTDATED = "form_version_outdated"
-    UNKNOWN_CATEGORY = "unknown_category"
-    CATEGORY_NOT_ON_SALE = "category_not_on_sale"
+    UNKNOWN_TICKET_TYPE = "unknown_category"
+    TICKET_TYPE_NOT_ON_SALE = "category_not_on_sale"
     PARTY_TOO_LARGE = "party_too_large"
     SLOT_NOT_OFFERED = "slot_not_offered"
     ADDON_NOT_ALLOWED = "addon_not_allowed"
@@ -81,7 +79,7 @@ class Refusal(StrEnum):
     PAYMENT_REFUSED = "payment_refused"
     ALREADY_ENTERED = "already_entered"
     ALREADY_REGISTERED = "already_registered"
-    SEATS_PER_PERSON = "seats_per_person"
+    TICKETS_PER_PERSON = "seats_per_person"
     # free seats
     FULL = "full"
     WAITLIST_FULL = "waitlist_full"
@@ -91,8 +89,8 @@ class Refusal(StrEnum):
     # what an otherwise valid command would do to a draw
     ENTRY_LOCKED = "entry_locked"
     # a change of reserved seats
-    SPOT_NOT_OFFERED = "spot_not_offered"
-    SPOT_TAKEN = "spot_taken"
+    SEAT_NOT_OFFERED = "spot_not_offered"
+    SEAT_TAKEN = "spot_taken"
 
 
 UNPAID_REFUSALS: Final = (Refusal.MAILBOX_UNPAID, Refusal.NETWORK_UNPAID)
@@ -101,12 +99,12 @@ ENTRY_REFUSALS: Final = (
     Refusal.NOT_OPEN,
     Refusal.WINDOW_NOT_OPEN_YET,
     Refusal.WINDOW_OVER,
-    Refusal.CATEGORY_NOT_ON_SALE,
+    Refusal.TICKET_TYPE_NOT_ON_SALE,
     Refusal.ACCESS_CODE_INVALID,
     Refusal.ACCESS_CODE_USED_UP,
     Refusal.ALREADY_ENTERED,
     Refusal.ALREADY_REGISTERED,
-    Refusal.SEATS_PER_PERSON,
+    Refusal.TICKETS_PER_PERSON,
     Refusal.FULL,
     Refusal.WAITLIST_FULL,
 )

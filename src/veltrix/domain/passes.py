@@ -1,9 +1,9 @@
 """Computes the visits, validity and refunds of passes, such as a ticket for ten classes of a weekly series.
 
-Ada buys her pass at a separate event that only sells the series' passes. The ticket type's `card` (the stored
-name of a pass) has the terms, and her registration's `card` lists the visits used. Each class that she books
-is another registration, at that class's event. Most functions get the pass's registration; those about
-cancelling a visit get the class's.
+Ada buys her pass at a separate event that only sells the series' passes. The ticket type has the
+`pass_terms`, and her registration's `pass_state` lists the visits used. Each class that she books is another
+registration, at that class's event. Most functions get the pass's registration; those about cancelling a
+visit get the class's.
 
 Ada has a statutory right to withdraw from the purchase. If she paid €100 and took two classes, the organizer
 keeps €20 as a fee (`kept_minor`).
@@ -12,7 +12,6 @@ keeps €20 as a fee (`kept_minor`).
 from __future__ import annotations
 
 from calendar import monthrange
-from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
@@ -30,6 +29,7 @@ from veltrix.domain.money.refunds import (
     part_minor,
 )
 from veltrix.domain.orders.registration import ACTIVE, Pass, Registration, Ticket
+from veltrix.domain.values import replace
 
 _SATURDAY: Final = 5
 _DAYS_PER_WEEK: Final = 7
@@ -49,19 +49,19 @@ NO_DATES_LEFT: Final = DateShortage(0)
 
 def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
     """Return the number of visits and months that a ticket grants, or None if it is not a pass."""
-    ticket_type = spec.ticket_type(ticket.category)
-    return None if ticket_type is None or ticket.addon is not UNSET else ticket_type.card
+    ticket_type = spec.ticket_type(ticket.ticket_type)
+    return None if ticket_type is None or ticket.addon is not UNSET else ticket_type.pass_terms
 
 
 def pass_terms_of(spec: EventSpec, registration: Registration) -> list[PassTerms]:
     """Return the terms of each active pass in a registration, or of its former ones if no ticket is left."""
-    tickets = registration.active_tickets() or registration.seats
+    tickets = registration.active_tickets() or registration.items
     return [terms for ticket in tickets if (terms := _terms_of(spec, ticket)) is not None]
 
 
 def pass_state(registration: Registration) -> Pass:
     """The used visits and the organizer's corrections of a registration's passes."""
-    return Pass() if registration.card is UNSET else registration.card
+    return Pass() if registration.pass_state is UNSET else registration.pass_state
 
 
 def total_visits(spec: EventSpec, registration: Registration) -> int:
@@ -108,15 +108,15 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
     staying_adjustment = max(state.more, -remaining_visits) if remaining_visits else 0
     staying_uses = state.uses[: remaining_visits + staying_adjustment]
     moving_uses = state.uses[remaining_visits + staying_adjustment :]
-    received.card = Pass(
+    received.pass_state = Pass(
         uses=moving_uses,
         more=state.more - staying_adjustment,
         until_ms=state.until_ms,
         bought_ms=_pass_purchase_ms(remaining),
         booked_with=pass_ids(remaining)[: limits.FORMER_HOLDERS_MAX] if moving_uses else UNSET,
     )
-    if remaining.card is not UNSET:
-        remaining.card = replace(state, uses=staying_uses, more=staying_adjustment)
+    if remaining.pass_state is not UNSET:
+        remaining.pass_state = replace(state, uses=staying_uses, more=staying_adjustment)
 
 
 def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
@@ -193,7 +193,7 @@ def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tup
     used_visits = len(pass_state(registration).uses)
     all_visits = total_visits(spec, registration)
     available_minor = registration.spendable_minor()
-    tickets = list(registration.seats)
+    tickets = list(registration.items)
     for index, ticket in enumerate(tickets):
         if not ticket.price_minor or not ticket.active:
             continue
@@ -212,8 +212,8 @@ def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, command:
     begun = {use.id for use in state.uses if use.starts_ms <= now_ms}.difference(command.upcoming or ())
     uses = tuple(use for use in state.uses if use.id in begun or use.id in (command.admitted or ()))
     if uses != state.uses:
-        after.card = replace(state, uses=uses)
-    after.seats = with_used_visits_charged(spec, after)
+        after.pass_state = replace(state, uses=uses)
+    after.items = with_used_visits_charged(spec, after)
 
 
 def is_late_cancellation(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -246,7 +246,7 @@ def consumes_visit(registration: Registration) -> bool:
     """Whether a pass visit stays used: its registration is active, transferred or was cancelled late."""
     if registration.visit is UNSET or registration.status in ACTIVE:
         return True
-    return registration.visit.spent is True or any(ticket.passed_on is True for ticket in registration.seats)
+    return registration.visit.spent is True or any(ticket.passed_on is True for ticket in registration.items)
 
 
 def _local_date(at_ms: int, zone: str) -> date:

@@ -48,7 +48,7 @@ class Policy(StrEnum):
     """The maximum number of tickets per order and per person applies."""
     EVENT_WINDOW = auto()
     """The event's sales period is running."""
-    CATEGORY_WINDOW = auto()
+    TICKET_TYPE_WINDOW = auto()
     """The ticket type's sales period is running."""
     WITHDRAWAL = auto()
     """The organizer has not taken the ticket type off sale."""
@@ -73,7 +73,7 @@ class Policy(StrEnum):
 _CONDITIONS_OF_SALE: Final = frozenset(
     {
         Policy.EVENT_WINDOW,
-        Policy.CATEGORY_WINDOW,
+        Policy.TICKET_TYPE_WINDOW,
         Policy.WITHDRAWAL,
         Policy.ACCESS_CODE,
         Policy.INVITATION,
@@ -92,20 +92,22 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
     SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
     SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
     SalesChannel.PASS: frozenset(
-        {Policy.CATEGORY_WINDOW, Policy.WITHDRAWAL, Policy.ACCESS_CODE, Policy.SMALLEST_GROUP}
+        {Policy.TICKET_TYPE_WINDOW, Policy.WITHDRAWAL, Policy.ACCESS_CODE, Policy.SMALLEST_GROUP}
     ),
     SalesChannel.REBOOKING: _CONDITIONS_OF_SALE | {Policy.OPEN_SALE, Policy.TICKET_LIMITS},
 }
 
 
-def is_offered(spec: EventSpec, category: TicketType, now_ms: int, channel: SalesChannel) -> bool:
+def is_offered(spec: EventSpec, ticket_type: TicketType, now_ms: int, channel: SalesChannel) -> bool:
     """Whether the channel sells the ticket type now, apart from codes, slots and free seats."""
-    return is_in_window(category, now_ms, channel) and now_ms < offered_until_ms(spec, category.key, channel)
+    return is_in_window(ticket_type, now_ms, channel) and now_ms < offered_until_ms(
+        spec, ticket_type.key, channel
+    )
 
 
 def is_in_window(ticket_type: TicketType, now_ms: int, channel: SalesChannel) -> bool:
     window = ticket_type.window
-    policy = Policy.WITHDRAWAL if ticket_type.withdrawn else Policy.CATEGORY_WINDOW
+    policy = Policy.WITHDRAWAL if ticket_type.withdrawn else Policy.TICKET_TYPE_WINDOW
     return window is None or window.contains(now_ms) or policy in OVERRIDES[channel]
 
 

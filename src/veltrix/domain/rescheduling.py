@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from copy import copy
-from dataclasses import astuple, replace
+from dataclasses import astuple
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
@@ -31,6 +31,7 @@ from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.slots.spanning import extended_to_last_slot, outer_slots
 from veltrix.domain.slots.timetable import is_night, item_date, item_period, item_start
+from veltrix.domain.values import replace
 
 
 def has_just_ended(event: Event, now_ms: int, *, is_unattended: bool) -> bool:
@@ -189,7 +190,7 @@ class _WindowShift:
             spec,
             draw=draw,
             windows=tuple(map(self._sale_window, spec.windows)),
-            categories=tuple(map(self._ticket_type, spec.categories)),
+            ticket_types=tuple(map(self._ticket_type, spec.ticket_types)),
             access_codes=tuple(map(self._code, spec.access_codes)),
             code_batches=tuple(
                 replace(batch, effect=self._code(batch.effect)) for batch in spec.code_batches
@@ -227,7 +228,7 @@ class _WindowShift:
     def _ticket_type(self, ticket_type: TicketType) -> TicketType:
         """Ticket types taken off sale and expired price steps are not shifted."""
         window = ticket_type.window
-        is_price_step = any(later.after == ticket_type.key for later in self._spec.categories)
+        is_price_step = any(later.after == ticket_type.key for later in self._spec.ticket_types)
         if window is None or ticket_type.withdrawn or (is_price_step and self._is_past(window.closes_ms)):
             return ticket_type
         return replace(ticket_type, window=self._sale_window(window))
@@ -243,7 +244,7 @@ def sale_windows(spec: EventSpec) -> list[tuple[TicketType | AccessCode | None, 
     codes = (*spec.access_codes, *(batch.effect for batch in spec.code_batches))
     return [
         *((None, window) for window in spec.windows),
-        *((ticket_type, ticket_type.window) for ticket_type in spec.categories if ticket_type.window),
+        *((ticket_type, ticket_type.window) for ticket_type in spec.ticket_types if ticket_type.window),
         *((code, code.valid) for code in codes if code.valid),
     ]
 
@@ -292,11 +293,11 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
     spec = event.spec
     rescheduling = event.moves
     after = copy(order)
-    after.seats = tuple(
+    after.items = tuple(
         _revalidated(event, ticket)
         if ticket.checked_in_ms is not None and ticket.checked_in_ms < rescheduling.revalidated_ms
         else ticket
-        for ticket in order.seats
+        for ticket in order.items
     )
     terms = spec.payment.transfer if spec.payment else None
     if terms and order.changed_ms <= rescheduling.rescheduled_ms and _has_usual_transfer_deadline(order):

@@ -12,7 +12,6 @@ field, the rule asks `Context.has(Fix.…)`. Other code compares a version only 
 
 from __future__ import annotations
 
-from dataclasses import fields, is_dataclass
 from enum import Enum, unique
 from typing import Any, Final
 
@@ -62,6 +61,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import BASE_RULES
+from veltrix.domain.values import fields_of
 
 
 class Since:
@@ -99,7 +99,7 @@ class Since:
     SLOT_FILTER: Final = 13  # messages and bulk actions can select people by time slot
     TABLES: Final = 13  # seating plans can have tables
     CODES_SKIP_GROUPS: Final = 14
-    CATEGORY_LISTS: Final = 14  # messages and bulk actions can select several ticket types
+    TICKET_TYPE_LISTS: Final = 14  # messages and bulk actions can select several ticket types
     REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred seat of a group ticket stays transferred
     COMPARED_DATA: Final = 14  # a change of personal data says whether the person would notice it
     NOTE_CHANGES: Final = 14
@@ -130,7 +130,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     RemoveAttendee: {"withdraws_consent": 14},
     SettleAccount: {"test_payment": 13, "rates": Since.STORED_VAT, "address_lost": 15},
     ReversePayment: {"device": 12},
-    RecordRefund: {"device": 12, "only_seats": 12},
+    RecordRefund: {"device": 12, "only_tickets": 12},
     BeginRefund: {"external": 12},
     ReturnVisit: {"usable_until_ms": 15},
     Withdraw: {"upcoming": 15, "by_giver": 15},
@@ -138,7 +138,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Register: {
         "covered_minor": 12,
         "slots": 12,
-        "spots": 12,
+        "seats": 12,
         "while_closed": 12,
         "paid_by": 12,
         "transferred": Since.REBOOKING_KEEPS_HOLDERS,
@@ -154,7 +154,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "ticket_terms": 15,
     },
     ChooseAddOn: {"slot": 12},
-    Move: {"slot": 12, "together": 12, "whole_category": 15},
+    Move: {"slot": 12, "together": 12, "whole_type": 15},
     ProgrammeItem: {"slots": 12, "next_date": 13},
     SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14, "min_people": 14, "surplus": 15},
     ChangeEvent: {
@@ -166,7 +166,9 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "unordered_before_seq": 15,
     },
     Draw: {"proves_winners": 12, "publishes_removals": 13},
-    EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
+    EventSpec: {
+        setting.attribute: setting.since for setting in SETTINGS.values() if setting.since > BASE_RULES
+    }
     | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14, "abandoned": 15},
     Day: {"took_place": 15},
     FullRefund: {"firm_until_ms": 15},
@@ -201,7 +203,7 @@ class Fix(Enum):
     EXACT_PARTIAL_REFUND = 12, "exact partial refunds for cancelled events"
     COUNT_MAILBOX_REFUSALS = 12, "counting all orders refused for unpaid seats"
     UNIFORM_SALE_CHECKS = 13, "the same checks and prices for every way to a ticket"
-    WITHDRAWN_CATEGORIES = 13, "taking a ticket type off sale at the box office too"
+    WITHDRAWN_TICKET_TYPES = 13, "taking a ticket type off sale at the box office too"
     RESCHEDULING = 13, "rescheduling, cancelling after the end, and events that span their slots"
     DOOR_KEEPS_FEES = 13, "refund terms at the box office"
     # Undoing a sale issues only a credit note, and no new invoice with a total of zero.
@@ -254,12 +256,12 @@ def _without_newer_fields(version: int, value: Any) -> Any:
     """Rebuild the value recursively, so that the fields which this version lacks get their defaults."""
     if isinstance(value, tuple):
         return tuple(_without_newer_fields(version, item) for item in value)
-    if not is_dataclass(type(value)):
+    if not (fields := fields_of(type(value))):
         return value
     first_versions = NEW_FIELDS.get(type(value), {})
     known_fields = {
         field.name: _without_newer_fields(version, getattr(value, field.name))
-        for field in fields(value)
+        for field in fields
         if first_versions.get(field.name, 0) <= version
     }
     return type(value)(**known_fields)

@@ -7,7 +7,7 @@ Commands are decided in batches, and only the data that they need is loaded. For
 3. `evolve` applies the fact. It subtracts the old registration from all counters, and adds the new one.
 4. The caller writes what has `changed` to the ledger. If the batch fails, the copy is discarded.
 
-`Registration.seats` lists tickets and add-ons. `UNSET` marks an optional part that a registration lacks.
+`UNSET` marks an optional part that a registration lacks.
 """
 
 from __future__ import annotations
@@ -92,10 +92,10 @@ class _FreeSeats(dict[str, int]):
 
 @dataclass(slots=True)
 class Person:
-    """The numbers of one person's active orders with tickets, and of those tickets (`seats`)."""
+    """The numbers of one person's active orders with tickets, and of those tickets."""
 
     registrations: int = 0
-    seats: int = 0
+    ticket_count: int = 0
     donation_orders: int = 0
     """The registrations without tickets. Only earlier rules versions limit these and `donations`."""
     donations: int = 0
@@ -106,7 +106,7 @@ class Person:
             self.donation_orders += sign
         else:
             self.registrations += sign
-        self.seats += sign * len(registration.tickets())
+        self.ticket_count += sign * len(registration.tickets())
         self.donations += sign * len(registration.donations())
 
 
@@ -116,7 +116,7 @@ class EventState:
 
     event: Event
     pools: dict[str, Pool]
-    next_seat: int = 1
+    next_ticket_number: int = 1
     """The next unused ticket number."""
     code_uses: dict[str, int] = field(default_factory=dict)
     """Use counts of access codes and invitations.
@@ -132,7 +132,7 @@ class EventState:
     """
     people: dict[str, Person] = field(default_factory=dict)
     """The counts for the people in this batch, by the keyed hash of their e-mail address."""
-    seat_owners: dict[int, str | None] = field(default_factory=dict)
+    ticket_owners: dict[int, str | None] = field(default_factory=dict)
     """Registration ids by ticket number, for the tickets that the batch refers to."""
     pools_dropped: set[str] = field(default_factory=set)
     """Keys of the pools that the batch removed from a draft event."""
@@ -227,35 +227,35 @@ class EventState:
             need = self._needs[kinds] = need_of(self.event.spec, kinds)
         return need
 
-    def always_offers(self, categories: tuple[str, ...]) -> bool:
+    def always_offers(self, ticket_types: tuple[str, ...]) -> bool:
         """Return whether these ticket types can be ordered together at any time. The result is cached."""
-        offered = self._always_offered.get(categories)
+        offered = self._always_offered.get(ticket_types)
         if offered is None:
             if len(self._always_offered) >= _POOL_NEEDS_CACHED:
                 self._always_offered.clear()
             spec = self.event.spec
-            offered = 1 <= len(categories) <= spec.seats_per_registration and all(
+            offered = 1 <= len(ticket_types) <= spec.tickets_per_registration and all(
                 ticket_type is not None
                 and ticket_type.window is None  # no sales period of its own
                 and ticket_type.addon_to is None
                 and ticket_type.admits == 1  # neither a group ticket nor a donation
-                for ticket_type in map(spec.ticket_type, categories)
+                for ticket_type in map(spec.ticket_type, ticket_types)
             )
-            offered = self._always_offered[categories] = offered and not spec.has_day_tickets
+            offered = self._always_offered[ticket_types] = offered and not spec.has_day_tickets
         return offered
 
     def load_waitlisted(self, registrations: list[Registration]) -> None:
         """Add the ledger's waitlisted registrations, of which there may be very many."""
         for registration in registrations:
             self.registrations[registration.id] = registration
-            kinds = tuple([ticket.kind for ticket in registration.seats if ticket.has_place])
+            kinds = tuple([ticket.kind for ticket in registration.items if ticket.has_place])
             self.waiting.add(registration.id, registration.arrival, self.need_of(kinds))
 
     def load_waiting_addons(self, registrations: list[Registration]) -> None:
         """Add the ledger's registrations that have a seat and wait for add-ons."""
         for registration in registrations:
             self.registrations[registration.id] = registration
-            for ticket in registration.seats:
+            for ticket in registration.items:
                 _update_addon_waitlist(self, registration, ticket, +1)
 
     def add_entries(self, registrations: list[Registration]) -> None:
@@ -334,7 +334,7 @@ class RequiredKeys:
     registrations: set[str] = field(default_factory=set)
     people: set[tuple[str, str]] = field(default_factory=set)
     """Pairs of event id and person hash."""
-    seats: set[tuple[str, int]] = field(default_factory=set)
+    ticket_numbers: set[tuple[str, int]] = field(default_factory=set)
     """Pairs of event id and ticket number."""
 
 
@@ -351,7 +351,7 @@ def collect_needs(envelope: Envelope, needs: RequiredKeys) -> None:
     elif isinstance(body, CreateEvent):
         needs.slugs.add((envelope.organizer, body.spec.slug))
     elif isinstance(body, CheckIn):
-        needs.seats.add((envelope.event, body.seat))
+        needs.ticket_numbers.add((envelope.event, body.ticket_number))
     elif isinstance(body, ErasePerson):
         needs.registrations.update(body.applications or ())
     elif hasattr(body, "registration"):
@@ -419,16 +419,17 @@ def _apply_restore(state: PartitionState, fact: Fact) -> EventState:
     """Skip the numbers that may have been issued between a backup and its restore.
 
     People may still have those lost tickets, whose codes must not match new ones. Ticket numbers resume at
-    `fact.seat`. Holder versions, which tell a ticket's codes apart after transfers, resume at a new floor.
+    `fact.ticket_number`. Holder versions, which tell a ticket's codes apart after transfers, resume at a new
+    floor.
     """
     event = state.events[fact.event]
     assert event is not None
-    assert fact.seat is not None
+    assert fact.ticket_number is not None
     assert fact.restored_ms is not None
     event.counters.restored_ms = fact.restored_ms
-    event.counters.seats_skipped += fact.seat - event.next_seat
+    event.counters.tickets_skipped += fact.ticket_number - event.next_ticket_number
     event.counters.add_holder_floor(floor_after_restore(event.event.created_ms, fact.restored_ms))
-    event.next_seat = fact.seat
+    event.next_ticket_number = fact.ticket_number
     return event
 
 
@@ -475,11 +476,11 @@ def put_registration(event: EventState, new: Registration) -> None:
         event.occupancy.take(new.reserved_seats().values())
     if new.entry is not UNSET:
         _put_entry(event, old, new)
-    owners = event.seat_owners
-    for ticket in new.seats:
+    owners = event.ticket_owners
+    for ticket in new.items:
         number = ticket.number
-        if number >= event.next_seat:
-            event.next_seat = number + 1
+        if number >= event.next_ticket_number:
+            event.next_ticket_number = number + 1
         if event.is_fully_loaded or number in owners:
             owners[number] = new.id
 
@@ -520,7 +521,7 @@ def _update_counters(event: EventState, registration: Registration, sign: int) -
     # Collect the tickets and add-ons that get their seats together. A waitlisted add-on queues by itself,
     # once its registration has seats.
     kinds: list[str] = []
-    for ticket in registration.seats:
+    for ticket in registration.items:
         if not ticket.active:
             continue
         if ticket.addon is UNSET:

@@ -9,7 +9,7 @@ An account identifies each person by the id of their order. If Ann transfers her
 `account.order` becomes Ben's, but she stays the payer. The organizer, the holder and the buyer therefore get
 different statements. The `if_…` functions preview a change on a copy of the registration.
 
-Amounts are in minor units, such as cents. `seats` are tickets, and `seat` is a ticket number.
+Amounts are in minor units, such as cents.
 """
 
 from __future__ import annotations
@@ -254,10 +254,10 @@ def refunds_previous_holder(event: Event, registration: Registration) -> bool:
     account = account_of(event.spec, registration)
     if not account.payments:
         return False
-    ticket_numbers = {ticket.number for ticket in registration.seats if not ticket.is_of_former_holder}
+    ticket_numbers = {ticket.number for ticket in registration.items if not ticket.is_of_former_holder}
     refund_parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PENDING_REFUND_POTS)]
     refund_parts += [part for refund in account.refunds for part in refund.parts]
-    refunded_payment_ids = {part.payment for part in refund_parts if part.seat in ticket_numbers}
+    refunded_payment_ids = {part.payment for part in refund_parts if part.ticket_number in ticket_numbers}
     return any(
         payment.id in refunded_payment_ids
         and refund_recipient(registration, account, payment) != account.order
@@ -276,7 +276,7 @@ def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) ->
     """Return the unpaid part of these tickets' prices, which moves with them in a transfer."""
     account = account_of(event.spec, registration)
     charged_minor, paid_minor = (
-        sum(row.amount_minor for row in rows if row.seat in numbers and row.pot is Pot.PRICE)
+        sum(row.amount_minor for row in rows if row.ticket_number in numbers and row.pot is Pot.PRICE)
         for rows in (account.charges, account.funds)
     )
     return charged_minor - paid_minor
@@ -307,8 +307,8 @@ def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Se
         arrivals=[],
     )
     for event, registration in registrations:
-        if registration.seats:
-            statement.currency = statement.currency or registration.seats[0].currency
+        if registration.items:
+            statement.currency = statement.currency or registration.items[0].currency
             if registration.payment is not UNSET or registration.has_price():
                 _add_registration(statement, event, registration, belongs)
     return statement
@@ -353,7 +353,7 @@ def _add_registration(
         if is_included(funds, funds.pot):
             paid[funds.pot] += funds.amount_minor
             _add_funds(lines[funds.payment], funds)
-            if funds.pot in _PENDING_REFUND_POTS and _has_undecided_fee(registration, funds.seat):
+            if funds.pot in _PENDING_REFUND_POTS and _has_undecided_fee(registration, funds.ticket_number):
                 statement.promised_minor += funds.amount_minor
     for refund in account.refunds:  # refunds and chargebacks are shown to the same person as owed money
         if parts := [part for part in refund.parts if is_included(part, Pot.OWED)]:
@@ -404,7 +404,7 @@ def _add_payments(
 
 def _has_undecided_fee(registration: Registration, number: int) -> bool:
     return any(
-        ticket.number == number and is_undecided(registration, ticket) for ticket in registration.seats
+        ticket.number == number and is_undecided(registration, ticket) for ticket in registration.items
     )
 
 
@@ -507,7 +507,7 @@ def with_changed_tickets(
 ) -> Registration:
     """Return the registration as it would be with this change to each ticket, and no new fee."""
     after = _settled_copy(event, registration)
-    after.seats = tuple(map(change, after.seats))
+    after.items = tuple(map(change, after.items))
     settle(event, after)
     return after
 
@@ -526,13 +526,13 @@ def if_moved(
     With `as_checkout`, the order's quantity discount is recomputed, as rules version 13 and later do.
     """
     registration = _with_day_refunds(event, registration)
-    tickets = {other.number: other for other in registration.seats}
+    tickets = {other.number: other for other in registration.items}
     # A group ticket changes through its first member. An add-on uses the discount code of its ticket.
     item = tickets[item.part_of or item.number]
     ticket = registration.group_of(tickets[item.addon.ticket])[0] if item.addon else item
     moved = reprice_ticket(event, registration, item, target, ticket_code_at(event.spec, ticket, now_ms))
     after = _settled_copy(event, registration)
-    after.seats = tickets_with(after, moved)
+    after.items = tickets_with(after, moved)
     if as_checkout:
         share_quantity_discount(event, after)
     settle(event, after)
@@ -575,5 +575,5 @@ def _settled_copy(event: Event, registration: Registration) -> Registration:
 def _kept_donation_minor(registration: Registration, charge: TicketCharge) -> int:
     if not (registration.account and registration.account.keeps_donations and charge.pot is Pot.PRICE):
         return 0
-    item = registration.find_item(charge.seat)
+    item = registration.find_item(charge.ticket_number)
     return charge.amount_minor if item and item.donation and item.kept_minor else 0

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -37,6 +36,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist import PoolDemand, split_key
 
 _Readmit = Callable[[Registration], object]
@@ -213,7 +213,7 @@ def _is_arranged(registration: Registration) -> bool:
 
     Only the first ticket is checked, so that tickets added later cannot make the registration expire.
     """
-    return bool(registration.seats) and registration.seats[0].arranged is not UNSET
+    return bool(registration.items) and registration.items[0].arranged is not UNSET
 
 
 def seated_addon(
@@ -259,7 +259,7 @@ def promotions(
     if not (fitting := _fitting_needs(event, now_ms, as_planned=as_planned)):
         return []
     forbids_overtaking = not offering and _is_strict(event)
-    free = event.free_seats()
+    event_id, organizer, free = event.event.id, event.event.organizer, event.free_seats()
     queues = {need: iter(queue) for need, queue in event.waiting.lines()}
     heads = {need: next(queue) for need, queue in queues.items()}
     facts: list[Fact] = []
@@ -291,12 +291,12 @@ def promotions(
             kind, promoted = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
             if readmit:
                 readmit(promoted)
-                promoted.seats = tuple(_with_available_addons(event, promoted, heads, free))
+                promoted.items = tuple(_with_available_addons(event, promoted, heads, free))
             give_seats(event, promoted, now_ms)
         else:
             kind, promoted = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
             updated_by_id[registration_id] = promoted
-        facts.append(Fact(kind, event.event.id, event.event.organizer, promoted, seat=addon, skipped=skipped))
+        facts.append(Fact(kind, event_id, organizer, promoted, ticket_number=addon, skipped=skipped))
         if addon is None and promoted.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
     return facts
@@ -310,7 +310,7 @@ def _with_available_addons(
     A separate promotion would change the amount to pay and replace the invoice right after both were sent.
     """
     draw = event.event.draw
-    for ticket in party.seats:
+    for ticket in party.items:
         if ticket.active and ticket.addon and not ticket.has_place and ticket.addon.arrival == party.arrival:
             need = event.need_of((ticket.kind,))
             awaited_pools = {
@@ -406,7 +406,7 @@ def _with_promoted_addon(
             seated_addon(event, registration, ticket, ticket.price_minor, now_ms, promoted=True)
             if ticket.number == number
             else ticket
-            for ticket in registration.seats
+            for ticket in registration.items
         )
     )
     return after

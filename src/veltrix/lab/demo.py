@@ -361,7 +361,7 @@ def _result_lines(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
     body = json.loads(visit.decision)
     assert answer is not None
     yield "result", f"{visit.result}, {(visit.seen_ns - visit.arrived_ns) / 1e6:,.0f} ms after arriving"
-    tickets = ", ".join(f"{ticket.number} ({ticket.category})" for ticket in answer.seats)
+    tickets = ", ".join(f"{ticket.number} ({ticket.ticket_type})" for ticket in answer.items)
     yield "", f"registration {answer.registration}, seats {tickets}"
     yield (
         "decided",

@@ -32,7 +32,7 @@ _log = get_logger("checker")
 _CHECK_INTERVAL_S: Final = 5.0
 CHECK_SAMPLE: Final = 500
 CHECK_EVENTS: Final = 10
-CHECK_SEATS_PER_S: Final = 4_000  # so that large events cost no more than small ones
+CHECK_TICKETS_PER_S: Final = 4_000  # so that large events cost no more than small ones
 CHECK_NOTICES: Final = 20
 
 RESOURCE: Final = "checker"
@@ -58,7 +58,7 @@ class CheckMetrics(Protocol):
 def describe_unbalanced_pools(balance: Balance) -> list[str]:
     """Describe each pool whose `taken` differs from the number of held and confirmed seats."""
     seats = dict.fromkeys(balance.pools, 0)
-    for ticket_type, count in balance.seats.items():
+    for ticket_type, count in balance.tickets.items():
         for pool in balance.pools_by_ticket_type.get(ticket_type, ()):
             seats[pool] = seats.get(pool, 0) + count
     return [
@@ -224,16 +224,16 @@ class Checker:
         """
         if self.clock.monotonic_s() < self._paused_until_s:
             return
-        seats_counted = 0
+        tickets_counted = 0
         next_events = await self.samples.events(self._last_checked_event, CHECK_EVENTS)
         self._last_checked_event = next_events[-1] if len(next_events) == CHECK_EVENTS else ""
         for event in dict.fromkeys([*recent_events, *next_events]):
             balance = await self.samples.balance(event)
             if balance is not None:
-                seats_counted += sum(balance.seats.values())
+                tickets_counted += sum(balance.tickets.values())
                 self._report("pools_balance", describe_unbalanced_pools(balance), event=event)
                 self._report("pools_within_capacity", describe_overfull_pools(balance), event=event)
-        self._paused_until_s = self.clock.monotonic_s() + seats_counted / CHECK_SEATS_PER_S
+        self._paused_until_s = self.clock.monotonic_s() + tickets_counted / CHECK_TICKETS_PER_S
 
     def _report(self, invariant: str, violations: list[str], **location: str | int) -> None:
         """Count a check, and log each violation once."""

@@ -2,7 +2,6 @@
 
 The processing service reads commands from a partitioned log. Each command yields a decision (its outcome) and
 facts. A batch is committed in one transaction, which fails if another process has taken over the partition.
-In stored names, `seat` means a ticket.
 """
 
 from __future__ import annotations
@@ -64,7 +63,7 @@ class EventRow:
     """An event with the counters that decisions use."""
 
     event: Event
-    next_seat: int
+    next_ticket_number: int
     """The next ticket number."""
     code_uses: dict[str, int]
 
@@ -116,7 +115,7 @@ class LoadedState:
     """The earlier decisions by command id, which reveal repeated commands."""
     registrations: dict[str, Registration | None] = field(default_factory=dict)
     people: dict[tuple[str, str], Person] = field(default_factory=dict)
-    seat_owners: dict[tuple[str, int], str | None] = field(default_factory=dict)
+    ticket_owners: dict[tuple[str, int], str | None] = field(default_factory=dict)
     """The registration id for each (event id, ticket number)."""
 
     def fill_events(self) -> None:
@@ -134,10 +133,10 @@ class LoadedState:
             event = events.get(event_id)
             if event is not None:
                 event.people[person] = person_state
-        for (event_id, ticket_number), owner in self.seat_owners.items():
+        for (event_id, ticket_number), owner in self.ticket_owners.items():
             event = events.get(event_id)
             if event is not None:
-                event.seat_owners[ticket_number] = owner
+                event.ticket_owners[ticket_number] = owner
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import IntFlag, auto
 from operator import attrgetter
 from typing import NamedTuple, Protocol
@@ -16,6 +16,7 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.values import replace
 from veltrix.ports.journal import Cursor
 
 

@@ -1,7 +1,5 @@
 """The interface to the in-memory index that searches an event's registrations by name, address or answer, and
 computes totals for reports.
-
-`category` fields hold the key of a ticket type.
 """
 
 from __future__ import annotations
@@ -73,7 +71,7 @@ class SuspiciousGroup:
     id: str
     reason: str
     registrations: frozenset[str]
-    seats: int
+    ticket_count: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,16 +142,16 @@ class Answered:
 
 @dataclass(frozen=True, slots=True)
 class ReportQuery:
-    """What to count of an event: with `category`, only those who have one of its comma-separated types."""
+    """What to count of an event: with `ticket_type`, only those who have one of its comma-separated types."""
 
     event: str
     time_zone: str
-    category: str = ""
+    ticket_type: str = ""
 
 
 @dataclass(slots=True)
 class Counts:
-    """An event's sales by category and by the day of registration (ISO 8601), and the answers by question.
+    """An event's sales by ticket type and by the day of registration (ISO 8601), and the answers by question.
 
     `registrations` and `tickets` are all who could have answered. `complete` is as in `PeopleFound`.
     """
@@ -165,7 +163,7 @@ class Counts:
     answers: dict[str, Answered]
     complete: bool = True
     row_sales: dict[str, dict[str, Sales]] = field(default_factory=dict)
-    """The sales by category and by the slot row of an add-on. Everything else has an empty row key."""
+    """The sales by ticket type and by the slot row of an add-on. Everything else has an empty row key."""
 
 
 @dataclass(frozen=True, slots=True)

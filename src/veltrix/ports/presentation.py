@@ -6,13 +6,13 @@ The registration service stores the presentation beside the ledger, and the noti
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.venues import Attendance, attendance_of, may_join, takes_online_seat
 
 
@@ -61,8 +61,10 @@ NO_HOLDER: Final = HolderDetails()
 class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
     sections: tuple[Section, ...] = ()
     instructions: Text | None = None
-    category_instructions: dict[str, Text] = {}
-    join_categories: tuple[str, ...] | None = None
+    ticket_type_instructions: dict[str, Text] = msgspec.field(
+        default_factory=dict, name="category_instructions"
+    )
+    join_ticket_types: tuple[str, ...] | None = msgspec.field(default=None, name="join_categories")
     """The ticket types that get a hybrid event's link to join; None for all."""
 
     def pictures(self) -> set[str]:
@@ -73,30 +75,32 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
 
         Everybody gets the link after the event has lost its venue, or all of the named types.
         """
-        named = self.join_categories
+        named = self.join_ticket_types
         if named is None or spec.join_url is None or attendance_of(spec) is not Attendance.HYBRID:
             return None
         if named and not any(map(spec.ticket_type, named)):
             return None
-        return tuple(each.key for each in spec.categories if _listed_step(spec, each.key, named))
+        return tuple(each.key for each in spec.ticket_types if _listed_step(spec, each.key, named))
 
     def for_holder(
         self,
         event: Event,
         registration: Registration,
-        seats: Collection[int] | int | None = None,
+        ticket_numbers: Collection[int] | int | None = None,
         languages: Sequence[str] = (),
     ) -> HolderDetails:
         """Return the details for the holder of these ticket numbers, or else for the order's contact."""
         spec = event.spec
-        if not (spec.join_url or self.instructions or self.category_instructions):
+        if not (spec.join_url or self.instructions or self.ticket_type_instructions):
             return NO_HOLDER
         if spec.sells_passes or event.status is EventStatus.CANCELLED or not may_join(event, registration):
             return NO_HOLDER
-        items = _held_items(registration, (seats,) if isinstance(seats, int) else seats)
+        items = _held_items(
+            registration, (ticket_numbers,) if isinstance(ticket_numbers, int) else ticket_numbers
+        )
         if not items:
             return NO_HOLDER
-        held_types = list(dict.fromkeys(item.category for item in items))
+        held_types = list(dict.fromkeys(item.ticket_type for item in items))
         instructions = self._instructions(spec, held_types, languages)
         join_url, online_types = spec.join_url or "", self.online_types(spec)
         if online_types is not None and set(online_types).isdisjoint(held_types):
@@ -104,7 +108,7 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
         is_only_online = online_types is not None and all(
             takes_online_seat(ticket_type.pools)
             for item in items
-            if item.admits and (ticket_type := spec.ticket_type(item.category))
+            if item.admits and (ticket_type := spec.ticket_type(item.ticket_type))
         )
         return HolderDetails(join_url, instructions, Attendance.ONLINE if is_only_online else None)
 
@@ -112,11 +116,11 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
         self, spec: EventSpec, held_types: Sequence[str], languages: Sequence[str]
     ) -> tuple[Instruction, ...]:
         instructions = [Instruction("", self.instructions.best(*languages))] if self.instructions else []
-        keys = dict.fromkeys(_listed_step(spec, key, self.category_instructions) for key in held_types)
+        keys = dict.fromkeys(_listed_step(spec, key, self.ticket_type_instructions) for key in held_types)
         for ticket_type in filter(None, map(spec.ticket_type, keys)):
             title = ticket_type.title.best(*languages)
             instructions.append(
-                Instruction(title, self.category_instructions[ticket_type.key].best(*languages))
+                Instruction(title, self.ticket_type_instructions[ticket_type.key].best(*languages))
             )
         return tuple(instructions)
 
@@ -131,7 +135,7 @@ TEXT_FIELDS: Final = tuple(
 def _listed_step(spec: EventSpec, key: str, listed: Collection[str]) -> str:
     """Return the listed key that applies to a ticket type: its own, a later price step's, or none."""
     step = spec.ticket_type(key) if listed else None
-    unvisited = {each.after: each for each in reversed(spec.categories)}
+    unvisited = {each.after: each for each in reversed(spec.ticket_types)}
     while step is not None and step.key not in listed:
         later = unvisited.pop(step.key, None)
         # A follower with other seats, such as online tickets once the room is full, is no price step.
@@ -139,12 +143,12 @@ def _listed_step(spec: EventSpec, key: str, listed: Collection[str]) -> str:
     return step.key if step else ""
 
 
-def _held_items(registration: Registration, seats: Collection[int] | None) -> list[Ticket]:
+def _held_items(registration: Registration, ticket_numbers: Collection[int] | None) -> list[Ticket]:
     """Return the reader's tickets with their add-ons, without add-ons that wait for a place or a payment."""
     numbers = {
         ticket.number
         for ticket in registration.tickets()
-        if (not ticket.is_transferred if seats is None else ticket.number in seats)
+        if (not ticket.is_transferred if ticket_numbers is None else ticket.number in ticket_numbers)
     }
     return [
         item

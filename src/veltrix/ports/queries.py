@@ -1,7 +1,6 @@
 """Read-only queries on the ledger, the database of events, registrations and decisions.
 
 A decision is the outcome of a command from the partitioned log. A pool is a capacity that ticket types share.
-`category` fields hold the key of a ticket type.
 
 Implement a new query in the memory, SQLite and PostgreSQL adapters, forward it in the simulator's
 `SimLedger`, and test it in `tests/support/conformance/suites/ledger.py`.
@@ -52,7 +51,7 @@ class EventView:
     """An event as of `next_offset` of its partition. `code_uses` is by the hash of the access code.
 
     `waiting` is the number of registrations on the waitlist. `waiting_addons` has the number of add-ons that
-    wait for a place although their ticket has a seat, by category.
+    wait for a place although their ticket has a seat, by ticket type.
     """
 
     event: Event
@@ -85,7 +84,7 @@ class Filter:
     guest: str | None = None
     """The keyed hash of an attendee's own address."""
     payments: frozenset[PaymentState] | None = None
-    category: str | None = None
+    ticket_type: str | None = None
     """Comma-separated ticket types, of one of which the registration has an active ticket."""
     waiting_addons: bool = False
     """Whether to select only registrations that have a seat and are waitlisted for an add-on."""
@@ -96,7 +95,7 @@ class Filter:
     @property
     def reads_tickets(self) -> bool:
         """Whether there are conditions on more than the status and the contact."""
-        conditions = (self.guest, self.payments, self.category, self.addon, self.checked_in)
+        conditions = (self.guest, self.payments, self.ticket_type, self.addon, self.checked_in)
         return self.waiting_addons or any(condition is not None for condition in conditions)
 
     def matches(self, registration: Registration) -> bool:
@@ -111,10 +110,13 @@ class Filter:
             )
             and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
             and (
-                self.category is None
-                or any(ticket.category in self.category.split(",") for ticket in registration.priced_units())
+                self.ticket_type is None
+                or any(
+                    ticket.ticket_type in self.ticket_type.split(",")
+                    for ticket in registration.priced_units()
+                )
             )
-            and (self.addon is None or self.addon in [ticket.category for ticket in registration.addons()])
+            and (self.addon is None or self.addon in [ticket.ticket_type for ticket in registration.addons()])
             and (self.checked_in is None or self.checked_in == registration.checked_in())
             and (not self.waiting_addons or (registration.status in SEATED and registration.waits()))
         )

@@ -22,14 +22,14 @@ class PoolNumbers(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """An event's pools and, in `seats`, the number of active held or confirmed tickets per ticket type.
+    """An event's pools, and the number of active held or confirmed tickets per ticket type.
 
     `pools_by_ticket_type` lists the pools from which each ticket type takes seats.
     """
 
     event: str
     pools: Mapping[str, PoolNumbers]
-    seats: Mapping[str, int]
+    tickets: Mapping[str, int]
     pools_by_ticket_type: Mapping[str, Sequence[str]]
 
 

@@ -86,7 +86,7 @@ def test_no_write_has_an_effect_without_a_difference():
 
 
 async def new_order(platform):
-    created = await platform.register(await platform.open_event(), order_body(seats=2))
+    created = await platform.register(await platform.open_event(), order_body(tickets=2))
     return f"/v1/registrations/{created.json()['registration']['id']}"
 
 
@@ -114,7 +114,7 @@ async def test_a_guest_who_changes_nothing_causes_no_change():
             await platform.open_event(**CAMP), family(child(), child("Ben", "ben@example.org"))
         )
         order = await platform.ledger.registration(created.json()["registration"]["id"])
-        link = platform.signer.ticket_link(order.id, order.seats[1].number, order.seats[1].holder)
+        link = platform.signer.ticket_link(order.id, order.items[1].number, order.items[1].holder)
         for name, version in ("Ben", 1), ("Benjamin", 2):
             response = await platform.public.patch(
                 f"/v1/registrations/{link}", json={"contact": {"name": name}}

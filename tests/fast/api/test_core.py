@@ -166,8 +166,8 @@ async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn
     async with running_platform() as platform:
         questions = [*QUESTIONS, {"key": "photos", "label": "Photos", "kind": "permission"}]
         event = await platform.open_event(**CAMP | {"form": {"questions": questions}})
-        seats = child(consent=await upload(platform, event)), child("Ben", "ben@example.org")
-        created = (await platform.register(event, family(*seats, answers={"photos": True}))).json()
+        tickets = child(consent=await upload(platform, event)), child("Ben", "ben@example.org")
+        created = (await platform.register(event, family(*tickets, answers={"photos": True}))).json()
         by_id, by_link = (
             f"/v1/registrations/{ref}" for ref in (created["registration"]["id"], created["link"])
         )
@@ -194,7 +194,7 @@ async def test_registration_response_hides_private_data_from_link_holders():
         created = (await platform.register(event, body)).json()
         stored = await platform.ledger.registration(created["registration"]["id"])
         await platform.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
-        guest = platform.signer.ticket_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
+        guest = platform.signer.ticket_link(stored.id, stored.items[1].number, stored.items[1].holder)
         response = await platform.public.get(f"/v1/registrations/{guest}")
         assert unwrap_registration(response)["contact"]["name"] == "Ben"
         assert not re.search("ada@|private|internal", response.text)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from tests.support.filling.served import FULL_SCOPES, config_of, new_key, served
 from tests.support.platform import EVENT, new_idempotency_key, order_body
 from tests.support.processing.harness import ProcessingHarness
 from veltrix.app.log_check import LogCheck
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.log import LogIdentity
 

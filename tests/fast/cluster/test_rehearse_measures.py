@@ -7,7 +7,6 @@ All inputs are made up; no cluster runs.
 """
 
 from contextlib import nullcontext
-from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
@@ -16,6 +15,7 @@ import pytest
 from typer.testing import CliRunner
 
 from veltrix.cli.lab.rehearse import cluster_app
+from veltrix.domain.values import replace
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.calibration.machine import read_recovery_times
 from veltrix.lab.cluster.plan import Profile, make_plan
@@ -81,7 +81,7 @@ def make_attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) 
         key=key,
         email="a@example.org",
         name="a",
-        categories=("std",),
+        ticket_types=("std",),
         sent_ns=round(sent_s * 1e9),
         outcome=Outcome.ACCEPTED,
     )

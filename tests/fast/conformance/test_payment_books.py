@@ -8,13 +8,13 @@ is 30,000 minor units.
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 
 import pytest
 
 from tests.payment_doubles import mollie, stripe
 from tests.support.conformance.payment_examples import REFUND_REQUEST, open_and_pay
 from tests.support.conformance.provider_harnesses import DoubleHarness
+from veltrix.domain.values import replace
 from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import PayoutState

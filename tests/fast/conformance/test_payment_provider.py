@@ -6,8 +6,6 @@ An adapter can `open` a hosted payment page, `look` up its state, and `close` (c
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.payment_doubles.double import Fault
@@ -19,6 +17,7 @@ from tests.support.conformance.payment_examples import (
     open_and_pay,
 )
 from tests.support.conformance.provider_harnesses import ProviderHarness
+from veltrix.domain.values import replace
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import (
     ProviderAccount,

@@ -5,7 +5,6 @@ webhooks (`notices`). `checkout_request()` builds a payment request for 30,000 m
 `REFUND_REQUEST` is a sample refund request.
 """
 
-from dataclasses import replace
 from unittest.mock import Mock
 from urllib.parse import quote
 
@@ -17,6 +16,7 @@ from tests.support.conformance.payment_examples import REFUND_REQUEST, checkout_
 from tests.support.conformance.provider_harnesses import DoubleHarness
 from veltrix.adapters.payment_providers.http import opening_key
 from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.values import replace
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState
 

@@ -13,7 +13,6 @@ revision of the business rules; old versions stay in use for replay and upgrades
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import datetime
 from random import Random
 
@@ -45,6 +44,7 @@ from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.lapses import Lapses
 from veltrix.domain.orders.registration import SEATED, Arrangement
 from veltrix.domain.statement import if_moved, statement_of
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.usable_tickets import unusable_tickets
 
 DAYS = [
@@ -73,13 +73,13 @@ class Festival:
 
     def __init__(self, capacity=9, rules=limits.NEWEST_RULES, *, slots=True, **settings):
         rows = [
-            SlotRow(key, minutes=30, count=1, capacity=places, categories=(key,), day="day-1")
+            SlotRow(key, minutes=30, count=1, capacity=places, ticket_types=(key,), day="day-1")
             for key, places in (("timed", 9), ("tour", 1))
         ]
         spec = event_spec(
             time_zone="UTC",
             pools=(PoolSpec("main", capacity), PoolSpec("extras", capacity=99)),
-            categories=(
+            ticket_types=(
                 make_ticket_type("all", price_minor=9000),
                 make_ticket_type("first", price_minor=4000, valid_days=("day-1",)),
                 make_ticket_type("timed", price_minor=4000),
@@ -127,8 +127,8 @@ class Festival:
     def granted_tickets(self, order):
         """Return the ticket type and price of each ticket or add-on that occupies capacity."""
         stored = self.stored(order)
-        tickets = stored.seats if stored and stored.status in SEATED else ()
-        return [(ticket.category, ticket.price_minor) for ticket in tickets if ticket.has_place]
+        tickets = stored.items if stored and stored.status in SEATED else ()
+        return [(ticket.ticket_type, ticket.price_minor) for ticket in tickets if ticket.has_place]
 
 
 def nothing_happens(festival):
@@ -261,7 +261,11 @@ def test_an_approval_drops_an_addon_whose_slot_is_over():
     """The add-on without a slot stays."""
     festival = Festival(needs_approval=True)
     order = festival.order(
-        "all", addons=(ChosenAddOn(seat=0, category="tour"), ChosenAddOn(seat=0, category="meal"))
+        "all",
+        addons=(
+            ChosenAddOn(ticket_number=0, ticket_type="tour"),
+            ChosenAddOn(ticket_number=0, ticket_type="meal"),
+        ),
     )
     first_day_passes(festival)
     festival.submit(commands.Approve(order))
@@ -274,7 +278,7 @@ def test_a_late_payment_regains_no_addon_whose_slot_is_over():
     order = festival.order("all")
     festival.submit(commands.RecordPayment(order, "ada", amount_minor=9000))
     festival.set_date("04-29")
-    festival.submit(commands.ChooseAddOn(order, seat=1, category="tour"), Actor.REGISTRANT)
+    festival.submit(commands.ChooseAddOn(order, ticket_number=1, ticket_type="tour"), Actor.REGISTRANT)
     festival.set_date("05-01")
     assert festival.submit(commands.ExpireHold(order, festival.stored(order).hold_number), Actor.SYSTEM).facts
     festival.submit(commands.RecordPayment(order, "ada", amount_minor=500))
@@ -296,7 +300,7 @@ def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(tick
     festival.set_date(day)
     assert (
         festival.submit(
-            commands.ChooseAddOn(order, seat=1, category="meal"), Actor.REGISTRANT
+            commands.ChooseAddOn(order, ticket_number=1, ticket_type="meal"), Actor.REGISTRANT
         ).decision.refusal
         == refusal
     )
@@ -305,7 +309,7 @@ def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(tick
 def test_only_organizers_change_a_ticket_after_the_event():
     """A buyer could otherwise lower what is due for a past visit."""
     festival = Festival(slots=False)
-    change = commands.Move(festival.order("all"), seat=1, category="timed")
+    change = commands.Move(festival.order("all"), ticket_number=1, ticket_type="timed")
     festival.set_date("05-16")
     assert festival.submit(change, Actor.REGISTRANT).decision.refusal == "category_not_on_sale"
     assert festival.submit(change).decision.refusal is None
@@ -361,11 +365,13 @@ def test_late_joiners_get_their_quantity_discount(admit):
 def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_own_days():
     """The price rises while the order waits. Later, a missed day and a bought day are cancelled."""
     code = AccessCode("friend", discount=Discount(DiscountKind.AMOUNT, value=1000), locks=False)
-    festival = Festival(capacity=1, prorated=True, access_codes=(code,), codes_by_category=True)
+    festival = Festival(capacity=1, prorated=True, access_codes=(code,), codes_by_ticket_type=True)
     holder, order = festival.order("all"), festival.order("all", access_code="friend")
     event = festival.state.event
-    raised = (replace(event.spec.categories[0], price_minor=12_000), *event.spec.categories[1:])
-    assert festival.submit(commands.ChangeEvent(replace(event.spec, categories=raised), event.version)).facts
+    raised = (replace(event.spec.ticket_types[0], price_minor=12_000), *event.spec.ticket_types[1:])
+    assert festival.submit(
+        commands.ChangeEvent(replace(event.spec, ticket_types=raised), event.version)
+    ).facts
     first_day_passes(festival)
     festival.submit(commands.Cancel(holder))
     # Two thirds of the original 9,000, less the code's 1,000. Cancelling one of the two days halves that.
@@ -393,8 +399,8 @@ def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order = festival.stored(festival.order("first", "first"))
     event = festival.state.event
-    preview = if_moved(event, order, order.seats[1], event.spec.ticket_type("all"), festival.partition.now_ms)
-    festival.submit(commands.Move(order.id, seat=2, category="all"))
+    preview = if_moved(event, order, order.items[1], event.spec.ticket_type("all"), festival.partition.now_ms)
+    festival.submit(commands.Move(order.id, ticket_number=2, ticket_type="all"))
     assert festival.granted_tickets(order.id) == festival.granted_tickets(festival.order("first", "all"))
     # 9,000 for `all`, plus half of 4,000 for `first`.
     assert preview.total_minor() == 11_000
@@ -412,7 +418,7 @@ def test_amounts_entered_by_the_organizer_override_proration_and_discounts(price
         order = festival.order(
             "all", "all", actor=Actor.ORGANIZER, arrangement=Arrangement.PAID_ELSEWHERE, **amounts
         )
-        assert sum(ticket.covered_minor for ticket in festival.stored(order).seats) == sum(prices)
+        assert sum(ticket.covered_minor for ticket in festival.stored(order).items) == sum(prices)
         assert festival.stored(order).total_minor() == 0
 
 
@@ -434,7 +440,7 @@ def test_an_added_ticket_with_a_chosen_price_does_not_pay_for_a_refunded_day(pro
 def test_an_upgrade_to_a_type_that_does_not_count_forfeits_the_quantity_discount(rules, price_minor):
     festival = Festival(rules=rules, quantity_discounts=SECOND_AT_HALF_PRICE)
     order = festival.order("all", "all")
-    festival.submit(commands.Move(order, seat=1, category="chosen"), Actor.REGISTRANT)
+    festival.submit(commands.Move(order, ticket_number=1, ticket_type="chosen"), Actor.REGISTRANT)
     assert festival.granted_tickets(order) == [("chosen", 12_000), ("all", price_minor)]
 
 
@@ -442,7 +448,7 @@ def random_command(random, festival):
     tickets = tuple(random.choices(["all", "first", "timed"], k=random.randint(1, 2)))
     orders = list(festival.state.registrations.values())
     if not orders or random.random() < 0.4:
-        addons = (ChosenAddOn(seat=0, category=random.choice(["tour", "meal"])),)
+        addons = (ChosenAddOn(ticket_number=0, ticket_type=random.choice(["tour", "meal"])),)
         return commands.Register("ada", dummy_payload("cmd_ada"), tickets, form_version=1, addons=addons)
     if random.random() < 0.02:
         return commands.CancelDay("day-1", refund=True)
@@ -455,8 +461,8 @@ def random_command(random, festival):
             commands.ExpireHold(order.id, order.hold_number),
             commands.RecordPayment(order.id, "ada", amount_minor=19_000),
             commands.AddTicket(order.id, tickets[0]),
-            commands.Move(order.id, order.seats[0].number, tickets[0]),
-            commands.ChooseAddOn(order.id, order.seats[0].number, "tour"),
+            commands.Move(order.id, order.items[0].number, tickets[0]),
+            commands.ChooseAddOn(order.id, order.items[0].number, "tour"),
         ]
     )
 

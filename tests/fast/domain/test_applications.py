@@ -5,7 +5,6 @@ by default. An approved order with a price is "held": its seats are reserved unt
 `addon_to=()` declares an add-on for any ticket type.
 """
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -43,6 +42,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
+from veltrix.domain.values import replace
 
 ONLINE = PaymentTerms(online=OnlinePayment())
 ONLINE_OR_TRANSFER = replace(ONLINE, transfer=BankTransfer("We", "DE02", days=14))
@@ -66,7 +66,7 @@ def change_event(partition, event, spec):
 
 def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
     partition, event = create_event_with_approval(
-        1, categories=PRICED_TICKET_TYPES, payment=ONLINE_OR_TRANSFER, one_per_email=True
+        1, ticket_types=PRICED_TICKET_TYPES, payment=ONLINE_OR_TRANSFER, one_per_email=True
     )
     judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", PAYLOAD))
     (fact,) = judgement.facts
@@ -98,7 +98,7 @@ def test_one_ticket_type_makes_the_whole_party_apply():
     """Other parties register as usual."""
     partition = partition_with_rules()
     event = partition.create(
-        event_spec(categories=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
+        event_spec(ticket_types=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
     )
     partition.register(event, "std")
     partition.register(event, "std", "press")
@@ -110,13 +110,13 @@ def test_one_ticket_type_makes_the_whole_party_apply():
 )
 def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(terms, method):
     partition, event = create_event_with_approval(
-        categories=PRICED_TICKET_TYPES, payment=terms, approval_days=3
+        ticket_types=PRICED_TICKET_TYPES, payment=terms, approval_days=3
     )
     applicant = partition.registered(event)
     change_event(
         partition,
         event,
-        replace(partition.event(event).spec, categories=(make_ticket_type("std", price_minor=9_000),)),
+        replace(partition.event(event).spec, ticket_types=(make_ticket_type("std", price_minor=9_000),)),
     )
     partition.advance_time(3_600)
     assert fact_kinds(partition.submit(commands.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
@@ -128,7 +128,7 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
 
 
 def test_payment_deadline_after_a_late_approval_is_the_event_start():
-    partition, event = create_event_with_approval(categories=PRICED_TICKET_TYPES, payment=ONLINE)
+    partition, event = create_event_with_approval(ticket_types=PRICED_TICKET_TYPES, payment=ONLINE)
     applicant = partition.registered(event)
     starts_ms = partition.event(event).spec.starts_ms()
     partition.now_ms = starts_ms - limits.DAY_MS
@@ -165,43 +165,43 @@ def test_a_price_step_that_ran_out_does_not_block_an_approval():
         make_ticket_type("std", price_minor=200, after="early"),
     )
     partition, event = create_event_with_approval(
-        pools=(PoolSpec("main", capacity=5), PoolSpec("early", capacity=1)), categories=steps
+        pools=(PoolSpec("main", capacity=5), PoolSpec("early", capacity=1)), ticket_types=steps
     )
     applicants = [partition.registered(event, "early") for _ in range(2)]
     for applicant in applicants:
         partition.submit(commands.Approve(applicant), event)
-    seats = [partition.registration(applicant).seats[0] for applicant in applicants]
-    assert [(seat.category, seat.price_minor) for seat in seats] == [("early", 100), ("std", 100)]
+    tickets = [partition.registration(applicant).items[0] for applicant in applicants]
+    assert [(ticket.ticket_type, ticket.price_minor) for ticket in tickets] == [("early", 100), ("std", 100)]
 
 
 def test_add_ons_are_decided_with_the_approval():
     """The last place goes to whoever is approved first."""
     ticket_types = (make_ticket_type("std"), make_ticket_type("dinner", "dinner", addon_to=()))
     partition, event = create_event_with_approval(
-        pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)), categories=ticket_types
+        pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)), ticket_types=ticket_types
     )
     applicants = [partition.registered(event, addons=((0, "dinner"),)) for _ in range(2)]
     for applicant in reversed(applicants):
         partition.submit(commands.Approve(applicant), event)
-    addons = [partition.registration(applicant).seats[1].addon.status for applicant in applicants]
+    addons = [partition.registration(applicant).items[1].addon.status for applicant in applicants]
     assert addons == [AddOnStatus.FULL, AddOnStatus.GIVEN]
 
 
 def test_registrants_cannot_bypass_approval():
     partition = partition_with_rules()
     event = partition.create(
-        event_spec(categories=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
+        event_spec(ticket_types=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
     )
     regular, applied, approved = (partition.registered(event, key) for key in ("std", "press", "press"))
     partition.submit(commands.Approve(approved), event)
     for command in (
-        commands.Move(regular, seat=1, category="press"),
+        commands.Move(regular, ticket_number=1, ticket_type="press"),
         commands.AddTicket(regular, "press"),
         commands.Approve(applied),
         commands.ConfirmHold(applied),
         commands.Transfer(applied, "eve", PAYLOAD),
         commands.Transfer(approved, "eve", PAYLOAD),
-        commands.Transfer(approved, "eve", PAYLOAD, seat=3),
+        commands.Transfer(approved, "eve", PAYLOAD, ticket_number=3),
     ):
         assert partition.submit(command, event, **AS_REGISTRANT).decision.refusal is not None, command
     assert (
@@ -251,7 +251,7 @@ def test_open_applications_are_bounded(monkeypatch):
 def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
     addon = make_ticket_type("dinner", addon_to=(), needs_approval=True)
     faulty = event_spec(
-        categories=(make_ticket_type("std"), addon), needs_approval=True, series=SeriesMembership("srs_1")
+        ticket_types=(make_ticket_type("std"), addon), needs_approval=True, series=SeriesMembership("srs_1")
     )
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
     assert oldest_rules_for(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
@@ -260,19 +260,19 @@ def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
 def random_command(random, partition, event):
     registration = random.choice(list(partition.state_of(event).registrations.values()))
     registration_id = registration.id
-    seat = random.choice(registration.seats).number
+    ticket_number = random.choice(registration.items).number
     spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
     return random.choice(
         [
             *[commands.Approve(registration_id)] * 4,
             commands.Decline(registration_id, registration.person),
-            commands.Cancel(registration_id, random.choice([None, seat])),
-            commands.Move(registration_id, seat, random.choice(["std", "press"])),
+            commands.Cancel(registration_id, random.choice([None, ticket_number])),
+            commands.Move(registration_id, ticket_number, random.choice(["std", "press"])),
             commands.AddTicket(registration_id, "std"),
-            commands.ChooseAddOn(registration_id, seat, "dinner"),
+            commands.ChooseAddOn(registration_id, ticket_number, "dinner"),
             commands.RecordPayment(registration_id, registration.person, random.choice([100, 5_000])),
             commands.ExpireHold(registration_id, registration.hold_number),
-            commands.Transfer(registration_id, "eve", PAYLOAD, random.choice([None, seat])),
+            commands.Transfer(registration_id, "eve", PAYLOAD, random.choice([None, ticket_number])),
             commands.ChangeEvent(spec, partition.event(event).version),
         ]
     )
@@ -291,7 +291,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     )
     spec = event_spec(
         pools=(PoolSpec("main", capacity=6), PoolSpec("dinner", capacity=2)),
-        categories=ticket_types,
+        ticket_types=ticket_types,
         needs_approval=random.random() < 0.5,
         waitlist=random.choice([None, Waitlist(size=4)]),
         payment=random.choice([ONLINE, ONLINE_OR_TRANSFER]),
@@ -323,7 +323,9 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
                 assert after.hold_deadline_ms is None
                 assert fact.charges == ()
         seated = [order for order in state.registrations.values() if order.status in SEATED]
-        occupied_types = [ticket.category for order in seated for ticket in order.seats if ticket.has_place]
+        occupied_types = [
+            ticket.ticket_type for order in seated for ticket in order.items if ticket.has_place
+        ]
         for key, pool in state.pools.items():
             assert pool.taken == sum(key in spec.ticket_type(place).pools for place in occupied_types)
             assert pool.taken <= max(pool.capacity, previous_limits[key])

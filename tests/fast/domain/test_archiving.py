@@ -4,8 +4,6 @@ Commands go to an in-memory `Partition`, which returns a decision and its facts.
 notification that a fact triggers for an event's registrants, or None.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.partition import event_spec, fact_kinds, partition_with_rules
@@ -14,6 +12,7 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import fan_out
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 
 @pytest.fixture

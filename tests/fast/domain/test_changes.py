@@ -4,8 +4,6 @@ The rules are versioned so that old command logs replay unchanged. `NEW_COMMANDS
 version of each addition; the tests patch them to declare existing commands and fields as new in version 12.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.partition import event_spec, partition_with_rules
@@ -14,6 +12,7 @@ from veltrix.domain.events.event import TicketType
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.rules.table import rules_of
 from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
+from veltrix.domain.values import replace
 
 
 def test_a_new_command_is_unknown_before_its_version(monkeypatch):
@@ -27,11 +26,11 @@ def test_a_new_command_is_unknown_before_its_version(monkeypatch):
 @pytest.mark.parametrize(("version", "seats_left"), [(10, 0), (11, 0), (12, 1)])
 def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, version, seats_left):
     """`seat=1` cancels one of two tickets. If the field is ignored, the whole registration is cancelled."""
-    monkeypatch.setitem(NEW_FIELDS, commands.Cancel, {"seat": 12})
+    monkeypatch.setitem(NEW_FIELDS, commands.Cancel, {"ticket_number": 12})
     partition = partition_with_rules(version)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
-    partition.submit(commands.Cancel(registration, seat=1), event)
+    partition.submit(commands.Cancel(registration, ticket_number=1), event)
     assert max(pool.taken for pool in partition.state_of(event).pools.values()) == seats_left
 
 
@@ -42,7 +41,7 @@ def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, 
     plain = event_spec()
     partition = partition_with_rules(version)
     taxed = replace(
-        plain, categories=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.categories)
+        plain, ticket_types=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.ticket_types)
     )
     assert partition.event(partition.create(taxed)).spec == (taxed if version == 12 else plain)
     assert [oldest_rules_for(commands.CreateEvent(spec, "")) for spec in (plain, taxed)] == [1, 12]

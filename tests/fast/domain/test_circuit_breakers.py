@@ -6,8 +6,6 @@ open breaker pauses delivery and then allows one trial delivery, the probe, whic
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -25,6 +23,7 @@ from veltrix.domain.circuit_breakers import (
     start_probe,
     throttle_target,
 )
+from veltrix.domain.values import replace
 
 PAUSE_MS = round(limits.BREAKER_PAUSE_S * 1000)
 PROBE_TIMEOUT_MS = 9  # arbitrary, because each probe has its result in time

@@ -39,7 +39,9 @@ def verify_link(signer: Signer, text: str, holder: int) -> str | None:
 def verify_ticket(signer: Signer, text: str, event: str, holder: int) -> int | None:
     """Return the ticket's number, or None if the code is invalid for this event and holder version."""
     ticket = signer.read_ticket(text)
-    return ticket.seat if ticket is not None and signer.verify_ticket(ticket, event, holder) else None
+    return (
+        ticket.ticket_number if ticket is not None and signer.verify_ticket(ticket, event, holder) else None
+    )
 
 
 @given(secrets, registrations, holders)
@@ -49,9 +51,14 @@ def test_signed_link_verifies_as_its_registration(secret: bytes, registration: s
 
 
 @given(secrets, events, numbers, holders)
-def test_signed_ticket_code_verifies_as_its_ticket(secret: bytes, event: str, seat: int, holder: int):
+def test_signed_ticket_code_verifies_as_its_ticket(
+    secret: bytes, event: str, ticket_number: int, holder: int
+):
     signer = Signer(secret)
-    assert verify_ticket(signer, signer.ticket(event, seat, holder), event, holder) == seat
+    assert (
+        verify_ticket(signer, signer.ticket_code(event, ticket_number, holder), event, holder)
+        == ticket_number
+    )
 
 
 @given(secrets, commands, st.integers(0, 4_095), st.integers(0, 2**63 - 1))
@@ -64,25 +71,25 @@ def test_receipt_round_trips_command_partition_and_offset(
 
 @given(registrations, events, numbers, holders, holders)
 def test_token_is_valid_only_for_its_holder_version(
-    registration: str, event: str, seat: int, old: int, new: int
+    registration: str, event: str, ticket_number: int, old: int, new: int
 ):
     link = SIGNER.link(registration, old)
-    ticket = SIGNER.ticket(event, seat, old)
+    ticket = SIGNER.ticket_code(event, ticket_number, old)
     assert (verify_link(SIGNER, link, new) is not None) == (old == new)
     assert (verify_ticket(SIGNER, ticket, event, new) is not None) == (old == new)
 
 
 @given(registrations, registrations, events, events, numbers)
 def test_tag_is_invalid_for_another_registration_event_or_ticket(
-    registration: str, other: str, event: str, other_event: str, seat: int
+    registration: str, other: str, event: str, other_event: str, ticket_number: int
 ):
     link = SIGNER.read_link(SIGNER.link(registration, holder=1))
-    ticket = SIGNER.read_ticket(SIGNER.ticket(event, seat, holder=1))
+    ticket = SIGNER.read_ticket(SIGNER.ticket_code(event, ticket_number, holder=1))
     assert link is not None
     assert ticket is not None
     assert SIGNER.verify_link(Link(other, link.tag), holder=1) == (registration == other)
     assert SIGNER.verify_ticket(ticket, other_event, holder=1) == (event == other_event)
-    assert not SIGNER.verify_ticket(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, holder=1)
+    assert not SIGNER.verify_ticket(TicketCode(ticket_number % (2**32 - 1) + 1, ticket.tag), event, holder=1)
 
 
 @given(secrets, secrets)
@@ -91,7 +98,8 @@ def test_token_signed_with_another_secret_is_invalid(secret: bytes, other_secret
     same = secret.ljust(64, b"\0") == other_secret.ljust(64, b"\0")  # HMAC pads a short key with zeros
     assert (verify_link(signer, forger.link(REGISTRATION_ID, holder=1), holder=1) is not None) == same
     assert (
-        verify_ticket(signer, forger.ticket(EVENT_ID, seat=1, holder=1), EVENT_ID, holder=1) is not None
+        verify_ticket(signer, forger.ticket_code(EVENT_ID, ticket_number=1, holder=1), EVENT_ID, holder=1)
+        is not None
     ) == same
     assert (signer.read_receipt(forger.receipt(COMMAND_ID, partition=0, offset=1)) is not None) == same
 
@@ -111,7 +119,7 @@ def test_changing_any_character_invalidates_a_token_unless_only_its_case_differs
             lambda text: verify_link(SIGNER, text, holder=1) == REGISTRATION_ID,
         ),
         (
-            SIGNER.ticket(EVENT_ID, seat=7, holder=1),
+            SIGNER.ticket_code(EVENT_ID, ticket_number=7, holder=1),
             lambda text: verify_ticket(SIGNER, text, EVENT_ID, holder=1) == 7,
         ),
         (
@@ -150,13 +158,13 @@ def test_non_ascii_case_variants_are_rejected():
 
 
 @given(registrations, events, numbers, holders)
-def test_tokens_are_case_insensitive(registration: str, event: str, seat: int, holder: int):
+def test_tokens_are_case_insensitive(registration: str, event: str, ticket_number: int, holder: int):
     """People read the codes aloud."""
     link = SIGNER.link(registration, holder)
-    ticket = SIGNER.ticket(event, seat, holder)
+    ticket = SIGNER.ticket_code(event, ticket_number, holder)
     for change in (str.upper, str.lower, str.swapcase):
         assert verify_link(SIGNER, change(link), holder) == registration
-        assert verify_ticket(SIGNER, change(ticket), event, holder) == seat
+        assert verify_ticket(SIGNER, change(ticket), event, holder) == ticket_number
 
 
 @given(registrations, holders)
@@ -183,7 +191,7 @@ def test_arbitrary_text_is_rejected_without_raising(text: str):
 
 def test_token_of_one_kind_cannot_be_read_as_another():
     link = SIGNER.link(REGISTRATION_ID, holder=1)
-    ticket = SIGNER.ticket(EVENT_ID, seat=1, holder=1)
+    ticket = SIGNER.ticket_code(EVENT_ID, ticket_number=1, holder=1)
     receipt = SIGNER.receipt(COMMAND_ID, partition=0, offset=1)
     assert link[:2] == LINK_PREFIX
     assert ticket[:2] == TICKET_PREFIX

@@ -6,7 +6,6 @@ donations inside and between the orders.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -42,6 +41,7 @@ from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Origin
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 
 TICKET_TYPES = (
     make_ticket_type("std", price_minor=4_000),
@@ -50,16 +50,16 @@ TICKET_TYPES = (
 )
 RESTRICTIONS = {
     "one order": {"one_per_email": True},
-    "order limit": {"seats_per_registration": 2},
-    "personal limit": {"seats_per_person": 3},
-    "unpaid limit": {"unpaid_limit": UnpaidLimit(mailbox_seats=4), "seats_per_registration": 4},
-    "access code": {"access_codes": (AccessCode("code", uses=5),), "codes_by_category": True},
-    "event code": {"access_codes": (AccessCode("code", uses=3),), "codes_by_category": False},
+    "order limit": {"tickets_per_registration": 2},
+    "personal limit": {"tickets_per_person": 3},
+    "unpaid limit": {"unpaid_limit": UnpaidLimit(mailbox_tickets=4), "tickets_per_registration": 4},
+    "access code": {"access_codes": (AccessCode("code", uses=5),), "codes_by_ticket_type": True},
+    "event code": {"access_codes": (AccessCode("code", uses=3),), "codes_by_ticket_type": False},
     "discount code": {
         "access_codes": (
             AccessCode("code", uses=2, discount=Discount(DiscountKind.PRICE, 500), locks=False),
         ),
-        "codes_by_category": True,
+        "codes_by_ticket_type": True,
     },
 }
 SELECTIONS = {
@@ -76,7 +76,7 @@ class Sale:
         self.partition = partition_with_rules(rules)
         self.spec = event_spec(
             6,
-            categories=TICKET_TYPES,
+            ticket_types=TICKET_TYPES,
             payment=PaymentTerms(at_door=True),
             waitlist=Waitlist(2),
             quantity_discounts=(QuantityDiscount(min_tickets=2, percent=10),),
@@ -107,7 +107,7 @@ class Sale:
 
     def tickets(self, order_ids):
         return [
-            (order.person, order.status, ticket.category, ticket.price_minor, ticket.code)
+            (order.person, order.status, ticket.ticket_type, ticket.price_minor, ticket.code)
             for order in map(self.partition.registration, order_ids)
             if order.status in ACTIVE
             for ticket in order.tickets()
@@ -170,5 +170,5 @@ def test_a_donation_outlasts_the_last_ticket_only_in_an_order_with_seats(selecti
     """Otherwise the donation alone would wait for an approval, a draw or a seat."""
     sale = Sale(SELECTIONS[selection], NEWEST_RULES)
     order = sale.partition.registration(sale.order("bob", ["std", "gift"]).subject)
-    sale.partition.submit(Cancel(order.id, order.seats[0].number), sale.event)
+    sale.partition.submit(Cancel(order.id, order.items[0].number), sale.event)
     assert sale.partition.registration(order.id).status == status

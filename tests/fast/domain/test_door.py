@@ -6,8 +6,6 @@ number and its holder version, which is 1 until the ticket is transferred.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from msgspec import UNSET
 
@@ -25,6 +23,7 @@ from veltrix.domain.events.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Visits
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 # `day-2` opens after an hour, `rust` requires the workshop add-on, and `bar` admits a ticket twice.
 CHECK_IN_LISTS = (
@@ -45,7 +44,7 @@ def create_conference(partition: Partition) -> str:
     """Create an open conference with a one-person workshop and four check-in lists."""
     spec = event_spec(
         pools=(PoolSpec("main", capacity=10), PoolSpec("rust", capacity=1)),
-        categories=(make_ticket_type("std"), make_ticket_type("rust", "rust", addon_to=())),
+        ticket_types=(make_ticket_type("std"), make_ticket_type("rust", "rust", addon_to=())),
         check_in_lists=CHECK_IN_LISTS,
     )
     return partition.create(spec)
@@ -61,7 +60,7 @@ def test_check_in_lists_admit_a_ticket_independently(partition: Partition):
         nonlocal scans
         scans += 1
         scan = commands.CheckIn(
-            registration.seats[0].number, holder=1, scan_id=f"scan-{scans}", list_key=key, **fields
+            registration.items[0].number, holder=1, scan_id=f"scan-{scans}", list_key=key, **fields
         )
         return partition.submit(scan, event).decision
 
@@ -83,7 +82,7 @@ def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Parti
     """The ticket keeps the time of its first check-in."""
     event = create_conference(partition)
     registration = partition.registered(event)
-    number = partition.registration(registration).seats[0].number
+    number = partition.registration(registration).items[0].number
 
     def check_in(scan, *, undo=False):
         return partition.submit(
@@ -91,15 +90,15 @@ def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Parti
             event,
         )
 
-    assert fact_kinds(check_in("a")) == [FactKind.SEAT_CHECKED_IN]
+    assert fact_kinds(check_in("a")) == [FactKind.TICKET_CHECKED_IN]
     partition.advance_time(60)
     check_in("b")
     assert check_in("c").decision.refusal is Refusal.ALREADY_CHECKED_IN
-    assert fact_kinds(check_in("d", undo=True)) == [FactKind.SEAT_CHECK_IN_UNDONE]
-    ticket = partition.registration(registration).seats[0]
+    assert fact_kinds(check_in("d", undo=True)) == [FactKind.TICKET_CHECK_IN_UNDONE]
+    ticket = partition.registration(registration).items[0]
     assert (ticket.checked_in_ms, ticket.visits) == (NOW_MS, (Visits("bar", times=1, at_ms=NOW_MS + 60_000),))
     check_in("e", undo=True)
-    ticket = partition.registration(registration).seats[0]
+    ticket = partition.registration(registration).items[0]
     assert (ticket.checked_in_ms, ticket.visits) == (None, UNSET)
     assert check_in("f", undo=True).decision.refusal is Refusal.NOT_CHECKED_IN
 
@@ -109,7 +108,7 @@ def test_scan_without_a_list_applies_to_the_whole_event(partition: Partition):
     event = create_conference(partition)
     registration = partition.registered(event)
     scan = commands.CheckIn(
-        partition.registration(registration).seats[0].number, holder=1, scan_id="a", list_key="day-1"
+        partition.registration(registration).items[0].number, holder=1, scan_id="a", list_key="day-1"
     )
     partition.submit(scan, event)
     scan_without_list = replace(scan, list_key=UNSET)

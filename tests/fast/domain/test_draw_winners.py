@@ -9,7 +9,6 @@ upgrades.
 """
 
 from copy import deepcopy
-from dataclasses import fields, replace
 
 import pytest
 
@@ -26,6 +25,7 @@ from veltrix.domain.facts import DRAWN, NumberedFact
 from veltrix.domain.orders.registration import listed_draw_entries
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import fields_of, replace
 from veltrix.features.events.draw_files import draw_proof
 from veltrix.features.events.draw_weaknesses import Weakness, weaknesses_of
 from veltrix.lab.invariants.capacity import check_seats
@@ -36,7 +36,7 @@ from veltrix.ops.draw_verification import verify
 PAYLOAD = dummy_payload("cmd_" + "0" * 32)
 EVENT_SETTINGS = {
     "pools": (PoolSpec("main", capacity=4), PoolSpec("side", capacity=1)),
-    "categories": (
+    "ticket_types": (
         make_ticket_type("std"),
         make_ticket_type("vip", "side"),
         make_ticket_type("secret", "side", hidden=True),
@@ -102,16 +102,17 @@ def retarget_command(draw, command, registration_id):
     values = {
         "registration": registration_id,
         "person": target.person,
-        "seat": target.seats[0].number,
-        "category": "dinner" if isinstance(command, commands.ChooseAddOn) else "vip",
-        "categories": ("std",),
+        "ticket_number": target.items[0].number,
+        "ticket_type": "dinner" if isinstance(command, commands.ChooseAddOn) else "vip",
+        "ticket_types": ("std",),
         "access_code": None,
         "form_version": 1,
         "spec": with_capacity(event.spec, main=2),
         "if_version": event.version,
     }
     return replace(
-        command, **{field.name: values[field.name] for field in fields(command) if field.name in values}
+        command,
+        **{field.name: values[field.name] for field in fields_of(type(command)) if field.name in values},
     )
 
 
@@ -142,10 +143,10 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
 @pytest.mark.parametrize(
     "change",
     [
-        commands.Move("", seat=1, category="vip"),
+        commands.Move("", ticket_number=1, ticket_type="vip"),
         commands.AddTicket("", "std"),
-        commands.ChooseAddOn("", seat=1, category="dinner"),
-        commands.Cancel("", seat=1),
+        commands.ChooseAddOn("", ticket_number=1, ticket_type="dinner"),
+        commands.Cancel("", ticket_number=1),
         commands.ChangeAnswers("", "ann", PAYLOAD, form_version=1),
         commands.Transfer("", "bob", PAYLOAD, corrects=True),
     ],
@@ -164,7 +165,7 @@ def test_entry_cannot_be_given_a_ticket_type_that_others_cannot_choose(key):
     """Without competition, the entry would win regardless of its drawn position."""
     draw = PartitionDraw(**EVENT_SETTINGS)
     entry = draw.enter()
-    for command in commands.Move(entry, seat=1, category=key), commands.AddTicket(entry, key):
+    for command in commands.Move(entry, ticket_number=1, ticket_type=key), commands.AddTicket(entry, key):
         assert draw.submit(command, Actor.ORGANIZER).decision.refusal is Refusal.ENTRY_LOCKED
 
 
@@ -277,7 +278,7 @@ def test_the_audit_accepts_a_winner_whose_day_was_cancelled():
         days=days,
         starts_local=days[0].starts_local,
         ends_local=days[1].ends_local,
-        categories=(make_ticket_type("std", valid_days=("day-1",)),),
+        ticket_types=(make_ticket_type("std", valid_days=("day-1",)),),
     )
     entry = draw.enter()
     draw.close()

@@ -8,7 +8,6 @@ creates an unverified entry, `enter` a verified one, and `finish` completes the 
 entry's `place` is its drawn position.
 """
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -38,11 +37,12 @@ from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import Origin
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
 
 PAID_EVENT_SETTINGS = {
-    "categories": (make_ticket_type("std", price_minor=5_000),),
+    "ticket_types": (make_ticket_type("std", price_minor=5_000),),
     "payment": PaymentTerms(online=OnlinePayment()),
 }
 # A placeholder for the encrypted personal data that commands carry.
@@ -208,8 +208,8 @@ def test_late_arrivals_stay_under_the_unpaid_limit():
     draw = PartitionDraw(
         9,
         **PAID_EVENT_SETTINGS,
-        seats_per_registration=1,
-        unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1),
+        tickets_per_registration=1,
+        unpaid_limit=UnpaidLimit(network_percent=100, mailbox_tickets=1),
     )
     first, second = (draw.request(origin=Origin("network", "mailbox")) for _ in range(2))
     draw.close()
@@ -221,15 +221,17 @@ def test_late_arrivals_stay_under_the_unpaid_limit():
 
 def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type():
     """Unlike a listed entry, a late one needs no unique mailbox."""
-    categories = (make_ticket_type("free"), *PAID_EVENT_SETTINGS["categories"])
-    terms = PAID_EVENT_SETTINGS | {"categories": categories, "seats_per_registration": 1}
-    draw = PartitionDraw(capacity=9, **terms, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1))
+    ticket_types = (make_ticket_type("free"), *PAID_EVENT_SETTINGS["ticket_types"])
+    terms = PAID_EVENT_SETTINGS | {"ticket_types": ticket_types, "tickets_per_registration": 1}
+    draw = PartitionDraw(
+        capacity=9, **terms, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_tickets=1)
+    )
     listed = draw.enter("free")
-    move = commands.Move(listed, seat=1, category="std", origin=Origin("network", "mailbox"))
+    move = commands.Move(listed, ticket_number=1, ticket_type="std", origin=Origin("network", "mailbox"))
     refusals = [draw.submit(move, Actor.REGISTRANT).decision.refusal]
     draw.close()
     for entry in draw.request("free"), draw.request("free"):
-        (ticket,) = draw.partition.registration(entry).seats
+        (ticket,) = draw.partition.registration(entry).items
         move = commands.Move(entry, ticket.number, "std", origin=Origin("network", "mailbox"))
         refusals.append(draw.submit(move, Actor.REGISTRANT).decision.refusal)
     assert refusals == [None, None, Refusal.MAILBOX_UNPAID]
@@ -238,19 +240,19 @@ def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type()
 def test_an_unverified_entry_does_not_keep_a_ticket_on_sale():
     """An unverified entry never expires, so it could otherwise keep an early price for months."""
     early = replace(make_ticket_type("early"), window=Window(opens_ms=None, closes_ms=NOW_MS + 1_000))
-    draw = PartitionDraw(categories=(early, make_ticket_type("std")))
+    draw = PartitionDraw(ticket_types=(early, make_ticket_type("std")))
     in_time, late = draw.request("early"), draw.request("early")
     draw.partition.advance_time(2)
     assert draw.verify(in_time).decision.refusal is None
     draw.finish()
-    assert draw.verify(late).decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
+    assert draw.verify(late).decision.refusal is Refusal.TICKET_TYPE_NOT_ON_SALE
 
 
-@pytest.mark.parametrize("by_category", [True, False])
-def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
+@pytest.mark.parametrize("by_ticket_type", [True, False])
+def test_an_unverified_entry_does_not_keep_a_removed_code(by_ticket_type):
     """The organizer may have removed the code because it leaked."""
     codes = (AccessCode("leaked"), AccessCode("other"))
-    draw = PartitionDraw(access_codes=codes, codes_by_category=by_category)
+    draw = PartitionDraw(access_codes=codes, codes_by_ticket_type=by_ticket_type)
     leaked, other = (draw.request(access_code=code.hash) for code in codes)
     draw.finish()
     assert change_event(draw, access_codes=codes[1:]).decision.refusal is None
@@ -281,7 +283,7 @@ def test_winners_and_promoted_entries_have_three_days_to_pay():
 def test_addons_wait_in_the_drawn_order():
     pools = (PoolSpec("main", capacity=9), PoolSpec("side", capacity=1))
     ticket_types = (make_ticket_type("std"), make_ticket_type("dinner", "side", addon_to=()))
-    draw = PartitionDraw(pools=pools, categories=ticket_types, waitlist=Waitlist(size=9))
+    draw = PartitionDraw(pools=pools, ticket_types=ticket_types, waitlist=Waitlist(size=9))
     order = published_order([draw.enter(addons=((0, "dinner"),)) for _ in range(6)], seats=9)
     draw.finish()
     promoted = [draw.submit(commands.Cancel(entry)).facts[-1].registration.id for entry in order[:-1]]
@@ -400,7 +402,7 @@ def run_random_draw(seed, mode):
     draw = PartitionDraw(
         beacon=random.random() < 0.5,
         pools=(PoolSpec("main", random.randint(2, 9)), PoolSpec("side", capacity=2)),
-        categories=(
+        ticket_types=(
             make_ticket_type("std", price_minor=random.choice([0, 900])),
             make_ticket_type("tea", "side", addon_to=()),
         ),

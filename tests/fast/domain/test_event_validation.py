@@ -12,7 +12,6 @@ import errno
 import inspect
 import sys
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -62,18 +61,19 @@ from veltrix.domain.validation.event import (
     check_spec,
 )
 from veltrix.domain.validation.recorded_faults import recorded
+from veltrix.domain.values import replace
 
 VALID_SPEC = event_spec(form=Form(version=2, min_version=1, questions=(Question("meal", text("Meal")),)))
 TOO_LONG_TEXT = "x" * (limits.TEXT_MAX_CHARS + 1)
 POOL = VALID_SPEC.pools[0]
-STD = VALID_SPEC.categories[0]
+STD = VALID_SPEC.ticket_types[0]
 CHOICE = Question("size", text("Size"), QuestionKind.CHOICE, choices={"xl": text("XL")})
 YEAR_10000_MS = 253_402_300_800_000
 
 
 def ticket_type_changes(**changes: Any) -> dict[str, Any]:
     """Return spec overrides that change the ticket type."""
-    return {"categories": (replace(STD, **changes),)}
+    return {"ticket_types": (replace(STD, **changes),)}
 
 
 def form_changes(*questions: Question, **changes: Any) -> dict[str, Any]:
@@ -143,9 +143,9 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     ({"pools": (POOL, PoolSpec("Main", capacity=1))}, "pools", "is no key"),
     ({"pools": (PoolSpec("main", -1),)}, "pools.main.capacity", "is -1"),
     ({"pools": (PoolSpec("main", capacity=10_000_001),)}, "pools.main.capacity", "is 10000001"),
-    ({"categories": ()}, "categories", "has 0 entries"),
-    ({"categories": tuple(make_ticket_type(f"c{n}") for n in range(51))}, "categories", "has 51 entries"),
-    ({"categories": (STD, STD)}, "categories", "has a key twice"),
+    ({"ticket_types": ()}, "categories", "has 0 entries"),
+    ({"ticket_types": tuple(make_ticket_type(f"c{n}") for n in range(51))}, "categories", "has 51 entries"),
+    ({"ticket_types": (STD, STD)}, "categories", "has a key twice"),
     (ticket_type_changes(key="Std"), "categories", "is no key"),
     (ticket_type_changes(title=text("")), "categories.std.title.values.en", "is blank"),
     (ticket_type_changes(pools=()), "categories.std.pools", "names 0"),
@@ -193,9 +193,9 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
         "form.questions.size.choices.xl.values.en",
         "is blank",
     ),
-    ({"seats_per_registration": 0}, "seats_per_registration", "is 0"),
-    ({"seats_per_registration": 51}, "seats_per_registration", "is 51"),
-    ({"seats_per_person": 0}, "seats_per_person", "is 0"),
+    ({"tickets_per_registration": 0}, "seats_per_registration", "is 0"),
+    ({"tickets_per_registration": 51}, "seats_per_registration", "is 51"),
+    ({"tickets_per_person": 0}, "seats_per_person", "is 0"),
     ({"reminders": (1, 2, 3, 4, 5, 6)}, "reminders", "has 6 entries"),
     ({"reminders": (24, 24)}, "reminders", "has a number twice"),
     ({"reminders": (24, 0)}, "reminders", "has 0"),
@@ -209,7 +209,7 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     ({"access_codes": (AccessCode("c", TOO_LONG_TEXT),)}, "access_codes.0.label", "has 201 characters"),
     ({"access_codes": (AccessCode("c", uses=0),)}, "access_codes.0.uses", "is 0"),
     (
-        {"access_codes": (AccessCode("b"), AccessCode("c", categories=("vip",)))},
+        {"access_codes": (AccessCode("b"), AccessCode("c", ticket_types=("vip",)))},
         "access_codes.1.categories",
         "is no category",
     ),
@@ -227,7 +227,7 @@ def bank_transfer_changes(**changes: Any) -> dict[str, Any]:
 DRAW = Draw(VALID_SPEC.starts_ms() - 1)
 EARLY_BIRD_SETTINGS = {
     "pools": (POOL, PoolSpec("early", capacity=2)),
-    "categories": (make_ticket_type("early", "main", "early"), make_ticket_type("std", after="early")),
+    "ticket_types": (make_ticket_type("early", "main", "early"), make_ticket_type("std", after="early")),
 }
 INVALID_CASES += [
     ({"draw": replace(DRAW, payment_days=0)}, "draw.payment_days", "0"),
@@ -245,45 +245,50 @@ INVALID_CASES += [
         "series",
     ),
     (
-        {"categories": (STD, replace(DINNER, needs_approval=True))},
+        {"ticket_types": (STD, replace(DINNER, needs_approval=True))},
         "categories.dinner.needs_approval",
         "addon",
     ),
     (
-        {"categories": (STD, replace(DINNER, card=PassTerms(visits=10, months=12, ticket="std")))},
+        {
+            "ticket_types": (
+                STD,
+                replace(DINNER, pass_terms=PassTerms(visits=10, months=12, visit_ticket_type="std")),
+            )
+        },
         "categories.dinner.card",
         "no_card_addon",
     ),
     (
-        ticket_type_changes(card=PassTerms(visits=0, months=12, ticket="std")),
+        ticket_type_changes(pass_terms=PassTerms(visits=0, months=12, visit_ticket_type="std")),
         "categories.std.card.visits",
         "0",
     ),
     (
-        ticket_type_changes(card=PassTerms(visits=10, months=61, ticket="std")),
+        ticket_type_changes(pass_terms=PassTerms(visits=10, months=61, visit_ticket_type="std")),
         "categories.std.card.months",
         "61",
     ),
     (
-        ticket_type_changes(card=PassTerms(visits=10, months=12, ticket="A B")),
+        ticket_type_changes(pass_terms=PassTerms(visits=10, months=12, visit_ticket_type="A B")),
         "categories.std.card.ticket",
         "A B",
     ),
     (
-        {"categories": (STD, DINNER, replace(DINNER, key="wine", addon_to=("dinner",)))},
+        {"ticket_types": (STD, DINNER, replace(DINNER, key="wine", addon_to=("dinner",)))},
         "categories.wine.addon_to",
         "is not a ticket",
     ),
     (ticket_type_changes(group="one"), "categories.std.group", "is for add-ons only"),
     (
-        {"categories": (STD, replace(DINNER, group="One"))},
+        {"ticket_types": (STD, replace(DINNER, group="One"))},
         "categories.dinner.group",
         "is not a key",
     ),
     (ticket_type_changes(after="std"), "categories.std.after", "is not another ticket"),
     (ticket_type_changes(minimum_minor=-1), "categories.std.minimum_minor", "minimum_above_price"),
     (
-        {"categories": (STD, replace(DINNER, minimum_minor=0))},
+        {"ticket_types": (STD, replace(DINNER, minimum_minor=0))},
         "categories.dinner.minimum_minor",
         "minimum_of_addon",
     ),
@@ -333,7 +338,7 @@ INVALID_CASES += [
         "is too long",
     ),
     (
-        {"code_batches": (replace(BATCH, effect=AccessCode("", categories=("vip",))),)},
+        {"code_batches": (replace(BATCH, effect=AccessCode("", ticket_types=("vip",))),)},
         "code_batches.press.categories",
         "is not a category",
     ),
@@ -351,7 +356,7 @@ INVALID_CASES += [
     (
         {
             "payment": PaymentTerms(at_door=True),
-            "categories": (
+            "ticket_types": (
                 replace(STD, price_minor=1),
                 make_ticket_type("vip", price_minor=1, currency="CHF"),
             ),
@@ -389,7 +394,7 @@ INVALID_CASES += [
         "is blank",
     ),
     (
-        {"check_in_lists": (replace(DAY_CHECK_IN_LIST, categories=("vip",)),)},
+        {"check_in_lists": (replace(DAY_CHECK_IN_LIST, ticket_types=("vip",)),)},
         "check_in_lists.day-1.categories",
         "is not a category",
     ),
@@ -408,7 +413,7 @@ def with_slots(**changes: Any) -> dict[str, Any]:
             replace(
                 TALK,
                 slots=replace(
-                    SlotRow("day-1", minutes=1, count=2, capacity=1, categories=("std",)), **changes
+                    SlotRow("day-1", minutes=1, count=2, capacity=1, ticket_types=("std",)), **changes
                 ),
             ),
         )
@@ -424,11 +429,11 @@ INVALID_CASES += [
     (with_slots(key="A b"), "programme.0.slots.key", "is not a key"),
     (with_slots() | {"check_in_lists": (DAY_CHECK_IN_LIST,)}, "programme.0.slots.key", "slot_key_taken"),
     (with_slots(closed=(3,)), "programme.0.slots.closed", "is 3"),
-    (with_slots(categories=("x",)), "programme.0.slots.categories", "'x'"),
-    (with_slots(categories=()), "programme.0.slots.categories", "slot_categories"),
+    (with_slots(ticket_types=("x",)), "programme.0.slots.categories", "'x'"),
+    (with_slots(ticket_types=()), "programme.0.slots.categories", "slot_categories"),
     (with_slots(numbering=(1, 1)), "programme.0.slots.numbering", "slot_numbering"),
     (
-        with_slots(exclusive=True, categories=("dinner",)) | {"categories": (STD, DINNER)},
+        with_slots(exclusive=True, ticket_types=("dinner",)) | {"ticket_types": (STD, DINNER)},
         "programme.0.slots.exclusive",
         "slot_exclusive",
     ),
@@ -441,7 +446,7 @@ INVALID_CASES += [
     ({"programme": LONG_ROWS}, "programme", "many_slots"),
     (ticket_type_changes(valid_days=("x",)), "categories.std.days", "not_a_day"),
     (
-        {"categories": (make_ticket_type("std"), make_ticket_type("x", addon_to=(), valid_days=()))},
+        {"ticket_types": (make_ticket_type("std"), make_ticket_type("x", addon_to=(), valid_days=()))},
         "categories.x.days",
         "days_of_addon",
     ),
@@ -479,14 +484,18 @@ INVALID_CASES += [
     (
         {
             "quantity_discounts": (
-                QuantityDiscount(min_tickets=2, percent=5, all_tickets=False, categories=("x",)),
+                QuantityDiscount(min_tickets=2, percent=5, all_tickets=False, ticket_types=("x",)),
             )
         },
         "quantity_discounts.0.categories",
         "discount_category",
     ),
-    ({"unpaid_limit": UnpaidLimit(network_percent=0, mailbox_seats=10)}, "unpaid_limit.network_percent", "0"),
-    ({"unpaid_limit": UnpaidLimit(network_percent=30, mailbox_seats=0)}, "unpaid_limit.mailbox_seats", "0"),
+    (
+        {"unpaid_limit": UnpaidLimit(network_percent=0, mailbox_tickets=10)},
+        "unpaid_limit.network_percent",
+        "0",
+    ),
+    ({"unpaid_limit": UnpaidLimit(network_percent=30, mailbox_tickets=0)}, "unpaid_limit.mailbox_seats", "0"),
     ({"invited_only": True, "series": SeriesMembership("srs_1")}, "invited_only", "invited_series"),
 ]
 
@@ -499,7 +508,7 @@ def test_invalid_spec_reports_exactly_the_expected_fault(changes: dict[str, Any]
 
 
 def test_event_needs_at_least_one_pool_and_ticket_type():
-    faults = check_spec(replace(VALID_SPEC, pools=(), categories=()))
+    faults = check_spec(replace(VALID_SPEC, pools=(), ticket_types=()))
     assert [recorded(fault) for fault in faults] == ["pools has 0 entries", "categories has 0 entries"]
 
 
@@ -507,7 +516,7 @@ def test_ticket_type_with_too_many_pools_is_rejected():
     spec = replace(
         VALID_SPEC,
         pools=SEVERAL_POOLS,
-        categories=(make_ticket_type("std", *(pool.key for pool in SEVERAL_POOLS)),),
+        ticket_types=(make_ticket_type("std", *(pool.key for pool in SEVERAL_POOLS)),),
     )
     assert [recorded(fault) for fault in check_spec(spec)] == ["categories.std.pools names 13"]
 
@@ -519,7 +528,7 @@ def test_minimal_and_full_valid_specs_have_no_faults(spec: EventSpec):
 
 
 def test_all_faults_are_reported_together():
-    spec = replace(VALID_SPEC, slug="", seats_per_registration=0, waitlist=Waitlist(0))
+    spec = replace(VALID_SPEC, slug="", tickets_per_registration=0, waitlist=Waitlist(0))
     assert {fault.field for fault in check_spec(spec)} == {"slug", "seats_per_registration", "waitlist.size"}
 
 
@@ -535,7 +544,7 @@ FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
         "pools",
         "is missing",
     ),
-    ({"categories": (make_ticket_type("vip"),)}, True, "categories", "is missing"),
+    ({"ticket_types": (make_ticket_type("vip"),)}, True, "categories", "is missing"),
     (
         {"pools": (POOL, PoolSpec("side", capacity=1)), **ticket_type_changes(pools=("main", "side"))},
         True,
@@ -544,13 +553,13 @@ FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
     ),
     (ticket_type_changes(currency="CHF"), True, "categories.std.currency", "is fixed once published"),
     (
-        ticket_type_changes(card=PassTerms(visits=10, months=12, ticket="std")),
+        ticket_type_changes(pass_terms=PassTerms(visits=10, months=12, visit_ticket_type="std")),
         True,
         "categories.std.card",
         "is fixed once published",
     ),
     (
-        {"categories": (replace(STD, addon_to=()), make_ticket_type("vip"))},
+        {"ticket_types": (replace(STD, addon_to=()), make_ticket_type("vip"))},
         True,
         "categories.std.addon_to",
         "is fixed once published",
@@ -581,7 +590,7 @@ def test_a_change_is_checked_like_a_new_specification():
     [
         {"pools": (PoolSpec("main", capacity=0), PoolSpec("side", capacity=5))},
         {
-            "categories": (
+            "ticket_types": (
                 replace(STD, price_minor=5, window=Window(opens_ms=None, closes_ms=1)),
                 make_ticket_type("vip"),
             )

@@ -40,17 +40,17 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     partition = partition_with_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std", guests=(None, "old")))
-    ticket = party.seats[1]
+    ticket = party.items[1]
     change = commands.ChangeAnswers(party.id, "new", dummy_payload("cmd_" + "1" * 32), form_version=1)
     (fact,) = submit_as_attendee(partition, party, ticket, change).facts
-    after = fact.registration.seats[1]
+    after = fact.registration.items[1]
     # `box` holds the attendee's encrypted personal data.
-    assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
+    assert (after.person, after.payload, after.is_transferred) == (person, change.payload, False)
     assert after.link_holders() == [2 if version >= VERSION_8 else 1]
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == [
         (notice_kind, person)
     ]
-    assert fact.registration.seats[0] == party.seats[0]
+    assert fact.registration.items[0] == party.items[0]
 
 
 @pytest.mark.parametrize("lists_friend", [True, False])
@@ -62,7 +62,7 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
     partition = partition_with_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std"))
-    ticket = party.seats[1]
+    ticket = party.items[1]
     body = commands.Transfer(
         party.id,
         "new",
@@ -71,17 +71,17 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
         friends=(ticket.number,) if lists_friend else UNSET,
     )
     corrected = registration_after(submit_as_buyer(partition, party, body))
-    contact_link_works, friend_link_works = (1 in ticket.link_holders() for ticket in corrected.seats)
+    contact_link_works, friend_link_works = (1 in ticket.link_holders() for ticket in corrected.items)
     assert not contact_link_works
     assert friend_link_works == (lists_friend and version < NEWEST_RULES)
 
     # The friend claims the second ticket by entering an address, and then the contact cancels the order.
     claim = commands.ChangeAnswers(party.id, "friend", dummy_payload("cmd_" + "2" * 32), form_version=1)
-    claimed = registration_after(submit_as_attendee(partition, corrected, corrected.seats[1], claim))
+    claimed = registration_after(submit_as_attendee(partition, corrected, corrected.items[1], claim))
     after_cancel = registration_after(submit_as_buyer(partition, claimed, commands.Cancel(party.id)))
     friend_keeps_ticket = version == VERSION_7 and not lists_friend
     # Cancelling a whole registration changes its status, but not its tickets' `active` flags.
-    assert [ticket.active for ticket in after_cancel.seats] == (
+    assert [ticket.active for ticket in after_cancel.items] == (
         [False, True] if friend_keeps_ticket else [True, True]
     )
     assert (after_cancel.status == "cancelled") is not friend_keeps_ticket
@@ -98,7 +98,7 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     body = commands.Transfer(party.id, "new", dummy_payload("cmd_" + "1" * 32), corrects=True)
     (fact,) = submit_as_buyer(partition, party, body).facts
     corrected = fact.registration
-    ticket = fact.registration.seats[1]
+    ticket = fact.registration.items[1]
     assert ticket.holder == holder
     assert ticket.link_holders()[-1] == 1, "Ben's original link still works"
     assert ticket.is_transferred is False
@@ -110,9 +110,9 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     # Ben corrects his own address. Since rules 8, that invalidates both of his earlier links.
     change = commands.ChangeAnswers(party.id, "benjamin", dummy_payload("cmd_" + "2" * 32), form_version=1)
     changed = registration_after(submit_as_attendee(partition, corrected, ticket, change))
-    assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
+    assert changed.items[1].link_holders() == [1 if version == VERSION_7 else 3]
 
     # Eve receives the ticket without `renewed`, the list that keeps earlier links valid.
     transfer = commands.Transfer(party.id, "eve", dummy_payload("cmd_" + "3" * 32), ticket.number)
     received = submit_as_buyer(partition, changed, transfer).facts[-1].registration
-    assert (received.person, received.seats[0].renewed) == ("eve", UNSET)
+    assert (received.person, received.items[0].renewed) == ("eve", UNSET)

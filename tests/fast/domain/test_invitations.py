@@ -63,13 +63,14 @@ def test_invitation_is_in_use_until_its_registration_is_cancelled(capacity):
     )
 
 
-@pytest.mark.parametrize("seat", [None, 1])
-def test_transferring_tickets_does_not_free_the_invitation(seat):
+@pytest.mark.parametrize("ticket_number", [None, 1])
+def test_transferring_tickets_does_not_free_the_invitation(ticket_number):
     """Otherwise one invitation would admit any number of people."""
     partition, event = create_invitation_only_event()
     first = partition.registered(event, invitation=ADA_INVITATION)
     assert (
-        partition.submit(Transfer(first, "bob", dummy_payload("bob"), seat), event).decision.refusal is None
+        partition.submit(Transfer(first, "bob", dummy_payload("bob"), ticket_number), event).decision.refusal
+        is None
     )
     assert partition.register(event, invitation=ADA_INVITATION).decision.refusal is Refusal.INVITATION_USED
 
@@ -80,7 +81,7 @@ def test_transferring_tickets_does_not_free_the_invitation(seat):
 def test_a_late_payment_seats_an_invitation_only_once(registers_again, statuses):
     """An expired registration is not reinstated if another has used the invitation since."""
     paid = {
-        "categories": (make_ticket_type("std", price_minor=500),),
+        "ticket_types": (make_ticket_type("std", price_minor=500),),
         "payment": PaymentTerms(online=OnlinePayment()),
     }
     partition, event = create_invitation_only_event(**paid)

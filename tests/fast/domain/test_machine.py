@@ -113,10 +113,10 @@ class RulesMachine(RuleBasedStateMachine):
         if self.rules_version == self.model_version or registration is None:
             return True
         match body:
-            case Transfer(seat=int()):
+            case Transfer(ticket_number=int()):
                 return registration.hold_deadline_ms is None and not registration.has_price()
             case ChangeAnswers():
-                return envelope.seat is None
+                return envelope.ticket_number is None
             case RecordPayment():
                 return self.partition.event(envelope.event).status is not EventStatus.CANCELLED
         return True
@@ -161,10 +161,12 @@ class RulesMachine(RuleBasedStateMachine):
             event = self.model.events[fact.event]
             model_order = event.find(seated.id)
             assert model_order is not None
-            item = next((item for item in model_order.items if item.number == fact.seat), None)
+            item = next((item for item in model_order.items if item.number == fact.ticket_number), None)
             arrival = model_order.arrival if item is None else item.requested_offset
             needs = event.pool_demand(
-                [ticket.category for ticket in model_order.tickets()] if item is None else [item.category]
+                [ticket.ticket_type for ticket in model_order.tickets()]
+                if item is None
+                else [item.ticket_type]
             )
             for other in waiters(event):
                 if other.arrival < arrival:
@@ -252,7 +254,7 @@ def check_people_and_codes(state: EventState, model_event: ModelEvent) -> None:
     for person, counts in state.people.items():
         model_orders = model_event.of_person(person)
         assert counts.registrations == len(model_orders)
-        assert counts.seats == sum(len(model_order.tickets()) for model_order in model_orders)
+        assert counts.ticket_count == sum(len(model_order.tickets()) for model_order in model_orders)
     for name in (*CODE_NAMES, *(code.hash for code in CODES)):
         assert times_used(state.code_uses, name) == use_count(model_event, name)
 
@@ -270,7 +272,7 @@ def summarize_state(state: EventState) -> tuple[object, ...]:
     return (
         state.event,
         state.pools,
-        state.next_seat,
+        state.next_ticket_number,
         +Counter(state.code_uses),
         lines,
         state.registrations,
@@ -284,7 +286,7 @@ def summarize_registration(registration: Registration) -> tuple[object, ...]:
         registration.arrival,
         registration.status,
         registration.person,
-        registration.box.key_id,
+        registration.payload.key_id,
         registration.version,
         registration.holder,
         registration.hold_number,
@@ -295,13 +297,13 @@ def summarize_registration(registration: Registration) -> tuple[object, ...]:
             (
                 *(
                     ticket.number,
-                    ticket.category,
+                    ticket.ticket_type,
                     ticket.price_minor,
                     ticket.active,
                     ticket.holder,
                     ticket.checked_in_ms,
                 ),
-                None if ticket.box is None else ticket.box.key_id,
+                None if ticket.payload is None else ticket.payload.key_id,
                 ticket.person or None,
                 ticket.passed_on is True,
                 (ticket.code or None)
@@ -313,7 +315,7 @@ def summarize_registration(registration: Registration) -> tuple[object, ...]:
                     ticket.addon.until_ms or None,
                 ),
             )
-            for ticket in registration.seats
+            for ticket in registration.items
         ],
     )
 
@@ -333,7 +335,7 @@ def summarize_model_registration(model_order: ModelRegistration) -> tuple[object
         None if model_order.method is None else (model_order.method, model_order.paid),
         [
             (
-                *(item.number, item.category, item.price, item.active, item.holder, item.checked_in_ms),
+                *(item.number, item.ticket_type, item.price, item.active, item.holder, item.checked_in_ms),
                 item.key_id,
                 item.person,
                 item.transferred,

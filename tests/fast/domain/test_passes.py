@@ -7,7 +7,6 @@ Commands go to an in-memory `Partition`, which returns a decision and its facts.
 January 2027. Amounts (`_minor`) are in cents.
 """
 
-from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -25,22 +24,25 @@ from veltrix.domain.orders.registration import MoneySource, PassVisit, PaymentSt
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.passes import consumes_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.statement import if_withdrawn, statement_of
+from veltrix.domain.values import replace
 
 DAY_S = 24 * 3600
 PASS_SALE = event_spec(
     100,
     slug="card",
-    seats_per_registration=2,
+    tickets_per_registration=2,
     ends_local="2037-05-01T18:00",
-    categories=(
-        make_ticket_type("card", price_minor=9_000, card=PassTerms(visits=10, months=12, ticket="std")),
+    ticket_types=(
+        make_ticket_type(
+            "card", price_minor=9_000, pass_terms=PassTerms(visits=10, months=12, visit_ticket_type="std")
+        ),
     ),
     payment=PaymentTerms(at_door=True),
     returning=False,
 )
 OCCURRENCE = event_spec(
     2,
-    categories=(make_ticket_type("std", price_minor=1_200),),
+    ticket_types=(make_ticket_type("std", price_minor=1_200),),
     payment=PaymentTerms(at_door=True),
     waitlist=Waitlist(size=5),
 )
@@ -91,7 +93,7 @@ def test_pass_allows_only_its_number_of_visits(partition: Partition, paid_pass):
     visits = [f"v{number}" for number in range(10)]
     use_visits(partition, paid_pass, *visits, "v3")
     assert visits_left(PASS_SALE, reload_pass(partition, paid_pass)) == 0
-    assert use_visits(partition, paid_pass, "v10").decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, paid_pass, "v10").decision.refusal is Refusal.PASS_USED_UP
     return_visit(partition, paid_pass, "v0")
     assert return_visit(partition, paid_pass, "v0").facts == []
     assert use_visits(partition, paid_pass, "v10").decision.refusal is None
@@ -107,7 +109,7 @@ def test_using_a_visit_sends_no_mail(partition: Partition, paid_pass):
 def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: Partition, paid_pass):
     until_ms = valid_until_ms(PASS_SALE, paid_pass)
     assert datetime.fromtimestamp(until_ms / 1000, UTC).isoformat() == "2028-01-15T23:00:00+00:00"
-    assert use_visits(partition, paid_pass, "v1", starts_ms=until_ms).decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, paid_pass, "v1", starts_ms=until_ms).decision.refusal is Refusal.PASS_USED_UP
     assert use_visits(partition, paid_pass, "v2", starts_ms=until_ms - 1).decision.refusal is None
 
 
@@ -116,7 +118,9 @@ def test_held_pass_cannot_be_used(partition: Partition):
         PASS_SALE,
         payment=None,
         holds=None,
-        categories=(make_ticket_type("card", card=PassTerms(visits=3, months=1, ticket="std")),),
+        ticket_types=(
+            make_ticket_type("card", pass_terms=PassTerms(visits=3, months=1, visit_ticket_type="std")),
+        ),
     )
     # An order that is part of a multi-date booking is only reserved ("held") at first.
     held = registration_after(partition.register(partition.create(spec), "card", booking="bok_1"))
@@ -127,7 +131,7 @@ def test_held_pass_cannot_be_used(partition: Partition):
 def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partition):
     visit_pass = registration_after(partition.register(partition.create(PASS_SALE), "card"))
     assert visit_pass.status is RegistrationStatus.CONFIRMED
-    assert use_visits(partition, visit_pass, "v1").decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, visit_pass, "v1").decision.refusal is Refusal.PASS_USED_UP
     assert use_visits(partition, record_payment(partition, visit_pass), "v2").decision.refusal is None
 
 
@@ -138,7 +142,7 @@ def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, 
     assert visits_left(PASS_SALE, reload_pass(partition, paid_pass)) == 12
     assert valid_until_ms(PASS_SALE, reload_pass(partition, paid_pass)) == 1_900_000_000_000
     partition.submit(commands.CorrectPass(paid_pass.id, -10), paid_pass.event)
-    assert use_visits(partition, paid_pass, "v1").decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, paid_pass, "v1").decision.refusal is Refusal.PASS_USED_UP
 
 
 def test_withdrawal_refunds_unused_visits(partition: Partition, paid_pass):
@@ -159,7 +163,7 @@ def test_withdrawal_does_not_charge_for_future_visits(partition: Partition, paid
     use_visits(partition, paid_pass, "v1")
     use_visits(partition, paid_pass, "v2", starts_ms=partition.now_ms + 1)
     after = registration_after(submit_as_buyer(partition, paid_pass, commands.Withdraw(paid_pass.id)))
-    assert (after.total_minor(), [visit.id for visit in after.card.uses]) == (900, ["v1"])
+    assert (after.total_minor(), [visit.id for visit in after.pass_state.uses]) == (900, ["v1"])
 
 
 def test_people_can_withdraw_for_fourteen_days(partition: Partition, paid_pass):
@@ -221,11 +225,11 @@ def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: P
 def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
     event = partition.create(OCCURRENCE)
     registration = registration_after(partition.register(event, visit=PassVisit("v", "reg_1")))
-    payload = replace(registration.box, key_id="key_2")
+    payload = replace(registration.payload, key_id="key_2")
     judgement = submit_as_buyer(
         partition,
         registration,
-        commands.Transfer(registration.id, "bo", payload, registration.seats[0].number),
+        commands.Transfer(registration.id, "bo", payload, registration.items[0].number),
     )
     previous = judgement.facts[0].registration
     assert (previous.status, consumes_visit(previous)) == (RegistrationStatus.CANCELLED, True)
@@ -233,10 +237,11 @@ def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
 
 def transfer_pass(partition, registration):
     """Transfer the first pass, and return the previous and the new holder's registrations."""
-    seat = registration.tickets()[0].number
-    payload = replace(registration.box, key_id="key_2")
+    ticket_number = registration.tickets()[0].number
+    payload = replace(registration.payload, key_id="key_2")
     judgement = partition.submit(
-        commands.Transfer(registration.id, f"after {registration.person}", payload, seat), registration.event
+        commands.Transfer(registration.id, f"after {registration.person}", payload, ticket_number),
+        registration.event,
     )
     return [fact.registration for fact in judgement.facts]
 
@@ -248,7 +253,7 @@ def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, p
     partition.advance_time(100 * DAY_S)
     previous, second = transfer_pass(partition, paid_pass)
     _, third = transfer_pass(partition, second)
-    assert (previous.card.uses, visits_left(PASS_SALE, third)) == ((), 7)
+    assert (previous.pass_state.uses, visits_left(PASS_SALE, third)) == ((), 7)
     assert valid_until_ms(PASS_SALE, third) == valid_until_ms(PASS_SALE, paid_pass)
     assert pass_ids(third) == (third.id, second.id, paid_pass.id)
     partition.submit(commands.CorrectPass(third.id, more=0), paid_pass.event)

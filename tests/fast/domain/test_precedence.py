@@ -11,7 +11,6 @@ practice is test mode. Holder version 7 stands for an outdated link or ticket co
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from itertools import combinations, pairwise
 from typing import Any
 
@@ -52,6 +51,7 @@ from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import Origin, PaymentMethod
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
+from veltrix.domain.values import replace
 
 PRECEDENCE = list(R)
 PAST_SALE_WINDOW = Window(opens_ms=None, closes_ms=1)
@@ -70,7 +70,7 @@ Case = Callable[[Reasons], Judgement]
 
 SPEC = event_spec(
     capacity=5,
-    categories=(
+    ticket_types=(
         make_ticket_type("std"),
         make_ticket_type("late", window=PAST_SALE_WINDOW),
         make_ticket_type("other", "main", "side"),
@@ -144,9 +144,9 @@ def end_event(reasons: Reasons) -> Judgement:
 def _party(reasons: Reasons) -> tuple[str, ...]:
     """Return the ticket types to order, including an invalid one for each reason that needs it."""
     party = ["std", "std"]
-    if R.CATEGORY_NOT_ON_SALE in reasons:
+    if R.TICKET_TYPE_NOT_ON_SALE in reasons:
         party.insert(0, "late")
-    if R.UNKNOWN_CATEGORY in reasons:
+    if R.UNKNOWN_TICKET_TYPE in reasons:
         party.append("none")
     if R.ADDON_NOT_ALLOWED in reasons:
         party.append("dinner")
@@ -157,14 +157,16 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
     """Return an event specification that triggers the reasons that depend on event settings."""
     spec = replace(
         SPEC,
-        seats_per_registration=len(_party(reasons)) - 1 if R.PARTY_TOO_LARGE in reasons else 10,
+        tickets_per_registration=len(_party(reasons)) - 1 if R.PARTY_TOO_LARGE in reasons else 10,
         one_per_email=R.ALREADY_REGISTERED in reasons,
         invited_only=R.NOT_INVITED in reasons,
-        seats_per_person=1 if R.SEATS_PER_PERSON in reasons else None,
+        tickets_per_person=1 if R.TICKETS_PER_PERSON in reasons else None,
     )
     if R.SLOT_NOT_OFFERED in reasons:
         entry = ProgrammeItem(
-            "10:00", spec.title, slots=SlotRow("entry", minutes=20, count=2, capacity=9, categories=("std",))
+            "10:00",
+            spec.title,
+            slots=SlotRow("entry", minutes=20, count=2, capacity=9, ticket_types=("std",)),
         )
         spec = replace(spec, programme=(entry,))
     if R.WINDOW_NOT_OPEN_YET in reasons:
@@ -176,7 +178,7 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
     codes = (
         AccessCode("good"),
         AccessCode("used", uses=1),
-        AccessCode("side", uses=1, categories=("other",)),
+        AccessCode("side", uses=1, ticket_types=("other",)),
     )
     if reasons & {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID, R.ACCESS_CODE_USED_UP}:
         spec = replace(spec, access_codes=codes)
@@ -192,8 +194,8 @@ def register_unpaid(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     spec = replace(
         with_capacity(SPEC, main=1 if R.WAITLIST_FULL in reasons else 5),
-        categories=(make_ticket_type("std", price_minor=100),),
-        seats_per_registration=1,
+        ticket_types=(make_ticket_type("std", price_minor=100),),
+        tickets_per_registration=1,
         waitlist=Waitlist(1),
         holds=None,
         payment=PaymentTerms(at_door=True),
@@ -250,28 +252,28 @@ def register(reasons: Reasons) -> Judgement:
 class TargetRegistration:
     """A two-ticket registration, set up so that the given reasons apply to commands about it."""
 
-    def __init__(self, reasons: Reasons, *, held: bool = False, card: bool = False) -> None:
+    def __init__(self, reasons: Reasons, *, held: bool = False, has_pass: bool = False) -> None:
         self.partition = reasons.partition()
         holds = Holds(60, registrant_may_confirm=R.ORGANIZER_MUST_CONFIRM not in reasons) if held else None
         may_leave = R.ORGANIZER_MUST_CHANGE not in reasons
         spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
-        if card:
+        if has_pass:
             passes = tuple(
-                replace(ticket_type, card=PassTerms(visits=1, months=1, ticket="std"))
-                for ticket_type in spec.categories[:1]
+                replace(ticket_type, pass_terms=PassTerms(visits=1, months=1, visit_ticket_type="std"))
+                for ticket_type in spec.ticket_types[:1]
             )
-            spec = replace(spec, categories=(*passes, *spec.categories[1:]))
+            spec = replace(spec, ticket_types=(*passes, *spec.ticket_types[1:]))
         if R.PAYMENT_REFUSED in reasons:
             spec = replace(spec, payment=PaymentTerms(transfer=BankTransfer("We", "DE02", days=14)))
-        if R.PRACTICE_TICKET in reasons:
-            priced = tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.categories)
-            spec = replace(spec, categories=priced, payment=PaymentTerms(online=OnlinePayment()))
+        if R.TEST_MODE_TICKET in reasons:
+            priced = tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.ticket_types)
+            spec = replace(spec, ticket_types=priced, payment=PaymentTerms(online=OnlinePayment()))
         self.event = self.partition.create(spec)
         self.id = self.partition.registered(self.event, "std", "std", person="we", form_version=2)
-        self.seat = self.partition.registration(self.id).seats[0].number
-        if R.PRACTICE_TICKET in reasons:
+        self.ticket_number = self.partition.registration(self.id).items[0].number
+        if R.TEST_MODE_TICKET in reasons:
             self.partition.submit(
-                commands.RecordPayment(self.id, "we", amount_minor=1_000, practice=True), self.event
+                commands.RecordPayment(self.id, "we", amount_minor=1_000, test_mode=True), self.event
             )
         self.reasons = reasons
         self.by_registrant = True
@@ -280,16 +282,16 @@ class TargetRegistration:
     def send(self, build_command: Callable[[str, int], commands.Command]) -> Judgement:
         """Send the command that `build_command` returns for the registration id and first ticket number."""
         partition, reasons = self.partition, self.reasons
-        if reasons & {R.SEAT_CHECKED_IN, R.ALREADY_CHECKED_IN}:
-            partition.submit(commands.CheckIn(self.seat, holder=1, scan_id="scan"), self.event)
+        if reasons & {R.TICKET_CHECKED_IN, R.ALREADY_CHECKED_IN}:
+            partition.submit(commands.CheckIn(self.ticket_number, holder=1, scan_id="scan"), self.event)
         if reasons & {R.NOT_ACTIVE, R.NOT_CONFIRMED}:
             partition.submit(commands.Cancel(self.id), self.event)
         if R.NOT_OPEN in reasons:
             partition.submit(commands.CloseEvent(), self.event)
         set_event_status(partition, self.event, reasons)
         registration = "reg_none" if R.UNKNOWN_REGISTRATION in reasons else self.id
-        seat = 99 if R.UNKNOWN_SEAT in reasons else self.seat
-        body = build_command(registration, seat)
+        ticket_number = 99 if R.UNKNOWN_TICKET in reasons else self.ticket_number
+        body = build_command(registration, ticket_number)
         if isinstance(body, commands.CheckIn | commands.ExpireHold) or not self.by_registrant:
             return partition.submit(body, self.event, **sender_for(reasons))
         return partition.submit(
@@ -297,7 +299,7 @@ class TargetRegistration:
             self.event,
             actor=Actor.REGISTRANT,
             holder=7 if R.LINK_REPLACED in reasons else 1,
-            seat=self.seat if self.by_ticket_link else None,
+            ticket_number=self.ticket_number if self.by_ticket_link else None,
             **sender_for(reasons),
         )
 
@@ -344,12 +346,14 @@ def verify_entry(reasons: Reasons) -> Judgement:
 
 def move_entry(reasons: Reasons) -> Judgement:
     """Change the ticket type of a draw entry."""
-    draw = PartitionDraw(categories=(make_ticket_type("std"), make_ticket_type("vip")))
+    draw = PartitionDraw(ticket_types=(make_ticket_type("std"), make_ticket_type("vip")))
     entry = draw.enter()
     if R.ENTRY_LOCKED in reasons:
         draw.close()
     return draw.submit(
-        commands.Move(entry, seat=1, category="none" if R.UNKNOWN_CATEGORY in reasons else "vip"),
+        commands.Move(
+            entry, ticket_number=1, ticket_type="none" if R.UNKNOWN_TICKET_TYPE in reasons else "vip"
+        ),
         Actor.ORGANIZER,
     )
 
@@ -411,10 +415,12 @@ def choose_addon(reasons: Reasons) -> Judgement:
     order.by_ticket_link = R.ORGANIZER_MUST_CHANGE in reasons
     type_key = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
     _change_offer(order, reasons)
-    if R.UNKNOWN_CATEGORY in reasons:
+    if R.UNKNOWN_TICKET_TYPE in reasons:
         type_key = "none"
     slot = "none/1" if R.SLOT_NOT_OFFERED in reasons else UNSET
-    return order.send(lambda registration, seat: commands.ChooseAddOn(registration, seat, type_key, slot))
+    return order.send(
+        lambda registration, ticket_number: commands.ChooseAddOn(registration, ticket_number, type_key, slot)
+    )
 
 
 def change_seats(reasons: Reasons) -> Judgement:
@@ -422,9 +428,9 @@ def change_seats(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(event_spec(5, hall="[main]\nA: 1-5"))
     order = partition.registered(event, "std", "std", "std")
-    seats = "/A/3" if R.SPOT_TAKEN in reasons else "/A/4", "/A/9" if R.SPOT_NOT_OFFERED in reasons else "/A/5"
+    seats = "/A/3" if R.SEAT_TAKEN in reasons else "/A/4", "/A/9" if R.SEAT_NOT_OFFERED in reasons else "/A/5"
     return partition.submit(
-        commands.ChangeSeats(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), seats), event
+        commands.ChangeSeats(order, (1, 7 if R.UNKNOWN_TICKET in reasons else 2), seats), event
     )
 
 
@@ -436,24 +442,27 @@ def change_ticket_type(reasons: Reasons) -> Judgement:
     order = TargetRegistration(reasons)
     type_key = "dinner" if R.ADDON_NOT_ALLOWED in reasons else "other"
     _change_offer(order, reasons)
-    if R.UNKNOWN_CATEGORY in reasons:
+    if R.UNKNOWN_TICKET_TYPE in reasons:
         type_key = "none"
-    return order.send(lambda registration, seat: commands.Move(registration, seat, type_key))
+    return order.send(
+        lambda registration, ticket_number: commands.Move(registration, ticket_number, type_key)
+    )
 
 
 def _change_offer(order: TargetRegistration, reasons: Reasons) -> None:
     """Take the ticket types off sale, raise their price or sell them out, as the reasons require."""
     spec = order.partition.event(order.event).spec
-    if R.CATEGORY_NOT_ON_SALE in reasons:
+    if R.TICKET_TYPE_NOT_ON_SALE in reasons:
         spec = replace(
             spec,
-            categories=tuple(
-                replace(ticket_type, window=PAST_SALE_WINDOW) for ticket_type in spec.categories
+            ticket_types=tuple(
+                replace(ticket_type, window=PAST_SALE_WINDOW) for ticket_type in spec.ticket_types
             ),
         )
     if R.PAYMENT_REFUSED in reasons:
         spec = replace(
-            spec, categories=tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.categories)
+            spec,
+            ticket_types=tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.ticket_types),
         )
     if R.FULL in reasons:
         spec = with_capacity(spec, side=0)
@@ -467,14 +476,16 @@ def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
     spec = replace(
         partition.event(order.event).spec,
         one_per_email=R.ALREADY_REGISTERED in reasons,
-        seats_per_person=2 if whole else 1,
+        tickets_per_person=2 if whole else 1,
     )
-    if R.SEATS_PER_PERSON not in reasons:
-        spec = replace(spec, seats_per_person=None)
+    if R.TICKETS_PER_PERSON not in reasons:
+        spec = replace(spec, tickets_per_person=None)
     partition.submit(commands.ChangeEvent(spec, if_version=2), order.event)
     payload = dummy_payload("cmd_" + "0" * 32)
     return order.send(
-        lambda registration, seat: commands.Transfer(registration, "they", payload, None if whole else seat)
+        lambda registration, ticket_number: commands.Transfer(
+            registration, "they", payload, None if whole else ticket_number
+        )
     )
 
 
@@ -498,7 +509,7 @@ def check_in(reasons: Reasons) -> Judgement:
     holder = 7 if R.TICKET_REPLACED in reasons else 1
     undo = R.NOT_CHECKED_IN in reasons
     return TargetRegistration(reasons).send(
-        lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo)
+        lambda _, ticket_number: commands.CheckIn(ticket_number, holder, "scan-2", undo=undo)
     )
 
 
@@ -509,19 +520,23 @@ def check_in_on_list(reasons: Reasons) -> Judgement:
     spec = replace(partition.event(event).spec, check_in_lists=(day,))
     partition.submit(commands.ChangeEvent(spec, if_version=2), event)
     if R.ALREADY_CHECKED_IN in reasons:
-        partition.submit(commands.CheckIn(order.seat, holder=1, scan_id="scan-1", list_key="day"), event)
+        partition.submit(
+            commands.CheckIn(order.ticket_number, holder=1, scan_id="scan-1", list_key="day"), event
+        )
     if R.NOT_ON_LIST in reasons:
-        other = replace(spec, check_in_lists=(replace(day, categories=("other",)),))
+        other = replace(spec, check_in_lists=(replace(day, ticket_types=("other",)),))
         partition.submit(commands.ChangeEvent(other, if_version=3), event)
     if R.LIST_NOT_OPEN in reasons:
         partition.advance_time(60)
     holder = 7 if R.TICKET_REPLACED in reasons else 1
     undo = R.NOT_CHECKED_IN in reasons
-    return order.send(lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
+    return order.send(
+        lambda _, ticket_number: commands.CheckIn(ticket_number, holder, "scan-2", undo=undo, list_key="day")
+    )
 
 
 def use_pass(reasons: Reasons) -> Judgement:
-    order = TargetRegistration(reasons, card=R.CARD_USED_UP not in reasons)
+    order = TargetRegistration(reasons, has_pass=R.PASS_USED_UP not in reasons)
     order.by_registrant = False
     return order.send(lambda registration, _: commands.UsePass(registration, "vis_1", "evt_1", starts_ms=0))
 
@@ -553,15 +568,15 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
         R.NOT_INVITED,
         R.INVITATION_USED,
         R.FORM_VERSION_OUTDATED,
-        R.UNKNOWN_CATEGORY,
-        R.CATEGORY_NOT_ON_SALE,
+        R.UNKNOWN_TICKET_TYPE,
+        R.TICKET_TYPE_NOT_ON_SALE,
         R.PARTY_TOO_LARGE,
         R.SLOT_NOT_OFFERED,
         R.ADDON_NOT_ALLOWED,
         R.PRICE_REFUSED,
         R.PAYMENT_REFUSED,
         R.ALREADY_REGISTERED,
-        R.SEATS_PER_PERSON,
+        R.TICKETS_PER_PERSON,
         R.FULL,
         R.WAITLIST_FULL,
     ),
@@ -570,7 +585,7 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
     approve: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
     decline: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
     verify_entry: (R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN, R.ALREADY_ENTERED, R.ALREADY_REGISTERED),
-    move_entry: (R.UNKNOWN_CATEGORY, R.ENTRY_LOCKED),
+    move_entry: (R.UNKNOWN_TICKET_TYPE, R.ENTRY_LOCKED),
     give_up_beacon: (R.EVENT_CANCELLED, R.DRAW_NOT_DUE, R.ORGANIZER_MUST_CHANGE),
     extend_hold: (*COMMON_REASONS, R.NOT_HELD),
     release_hold: (*COMMON_REASONS, R.NOT_HELD),
@@ -583,28 +598,28 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
         R.NOT_OPEN,
         R.NOT_ACTIVE,
         R.ORGANIZER_MUST_CHANGE,
-        R.UNKNOWN_SEAT,
-        R.UNKNOWN_CATEGORY,
-        R.CATEGORY_NOT_ON_SALE,
+        R.UNKNOWN_TICKET,
+        R.UNKNOWN_TICKET_TYPE,
+        R.TICKET_TYPE_NOT_ON_SALE,
         R.SLOT_NOT_OFFERED,
         R.ADDON_NOT_ALLOWED,
         R.FULL,
     ),
-    change_seats: (R.UNKNOWN_SEAT, R.SPOT_NOT_OFFERED, R.SPOT_TAKEN),
+    change_seats: (R.UNKNOWN_TICKET, R.SEAT_NOT_OFFERED, R.SEAT_TAKEN),
     cancel_ticket: (
         *COMMON_REASONS,
         R.NOT_ACTIVE,
         R.ORGANIZER_MUST_CHANGE,
-        R.UNKNOWN_SEAT,
-        R.SEAT_CHECKED_IN,
+        R.UNKNOWN_TICKET,
+        R.TICKET_CHECKED_IN,
     ),
     change_ticket_type: (
         *COMMON_REASONS,
         R.NOT_ACTIVE,
-        R.UNKNOWN_SEAT,
-        R.SEAT_CHECKED_IN,
-        R.UNKNOWN_CATEGORY,
-        R.CATEGORY_NOT_ON_SALE,
+        R.UNKNOWN_TICKET,
+        R.TICKET_CHECKED_IN,
+        R.UNKNOWN_TICKET_TYPE,
+        R.TICKET_TYPE_NOT_ON_SALE,
         R.ADDON_NOT_ALLOWED,
         R.PAYMENT_REFUSED,
         R.FULL,
@@ -613,27 +628,27 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
         *COMMON_REASONS,
         R.NOT_ACTIVE,
         R.ORGANIZER_MUST_CHANGE,
-        R.SEAT_CHECKED_IN,
+        R.TICKET_CHECKED_IN,
         R.ALREADY_REGISTERED,
-        R.SEATS_PER_PERSON,
+        R.TICKETS_PER_PERSON,
     ),
     transfer_ticket: (
         *COMMON_REASONS,
         R.NOT_ACTIVE,
         R.ORGANIZER_MUST_CHANGE,
-        R.UNKNOWN_SEAT,
-        R.SEAT_CHECKED_IN,
+        R.UNKNOWN_TICKET,
+        R.TICKET_CHECKED_IN,
         R.ALREADY_REGISTERED,
-        R.SEATS_PER_PERSON,
+        R.TICKETS_PER_PERSON,
     ),
     change_answers: (*COMMON_REASONS, R.NOT_ACTIVE, R.FORM_VERSION_OUTDATED),
-    use_pass: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE, R.CARD_USED_UP),
+    use_pass: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE, R.PASS_USED_UP),
     check_in: (
         R.UNKNOWN_EVENT,
         R.EVENT_CANCELLED,
-        R.UNKNOWN_SEAT,
+        R.UNKNOWN_TICKET,
         R.TICKET_REPLACED,
-        R.PRACTICE_TICKET,
+        R.TEST_MODE_TICKET,
         R.NOT_CONFIRMED,
         R.ALREADY_CHECKED_IN,
         R.NOT_CHECKED_IN,
@@ -641,9 +656,9 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
     check_in_on_list: (
         R.UNKNOWN_EVENT,
         R.EVENT_CANCELLED,
-        R.UNKNOWN_SEAT,
+        R.UNKNOWN_TICKET,
         R.TICKET_REPLACED,
-        R.PRACTICE_TICKET,
+        R.TEST_MODE_TICKET,
         R.NOT_CONFIRMED,
         R.NOT_ON_LIST,
         R.LIST_NOT_OPEN,
@@ -654,7 +669,7 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
 # Reasons that rules version 1 does not report.
 NOT_IN_RULES_1 = {
     *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
-    *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
+    *(R.ORGANIZER_MUST_CHANGE, R.TEST_MODE_TICKET),
     *(R.NOT_INVITED, R.INVITATION_USED, R.SLOT_NOT_OFFERED),
 }
 # Further reasons to skip under rules version 1. `set(R)` skips the whole case.
@@ -673,7 +688,7 @@ NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
     delete_event: set(R),
     cancel_day: set(R),
     use_pass: set(R),
-    transfer_ticket: {R.ALREADY_REGISTERED, R.SEATS_PER_PERSON},
+    transfer_ticket: {R.ALREADY_REGISTERED, R.TICKETS_PER_PERSON},
 }
 
 # Groups of mutually exclusive reasons, for any command.
@@ -691,24 +706,24 @@ EXCLUSIVE = (
     {R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE},
     {R.UNKNOWN_REGISTRATION, R.NOT_HELD},
     {R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM},
-    {R.UNKNOWN_REGISTRATION, R.UNKNOWN_SEAT},
-    {R.UNKNOWN_REGISTRATION, R.SEAT_CHECKED_IN},
+    {R.UNKNOWN_REGISTRATION, R.UNKNOWN_TICKET},
+    {R.UNKNOWN_REGISTRATION, R.TICKET_CHECKED_IN},
     {R.UNKNOWN_REGISTRATION, R.FULL},
-    {R.UNKNOWN_SEAT, R.SEAT_CHECKED_IN},
-    {R.UNKNOWN_SEAT, R.TICKET_REPLACED},
-    {R.UNKNOWN_SEAT, R.PRACTICE_TICKET},
-    {R.PRACTICE_TICKET, R.ALREADY_CHECKED_IN},
-    {R.UNKNOWN_SEAT, R.NOT_CONFIRMED},
-    {R.UNKNOWN_SEAT, R.NOT_ON_LIST},
-    {R.UNKNOWN_SEAT, R.LIST_NOT_OPEN},
-    {R.UNKNOWN_SEAT, R.ALREADY_CHECKED_IN},
-    {R.UNKNOWN_SEAT, R.NOT_CHECKED_IN},
-    {R.UNKNOWN_SEAT, R.FULL},  # an unknown ticket needs no pool
+    {R.UNKNOWN_TICKET, R.TICKET_CHECKED_IN},
+    {R.UNKNOWN_TICKET, R.TICKET_REPLACED},
+    {R.UNKNOWN_TICKET, R.TEST_MODE_TICKET},
+    {R.TEST_MODE_TICKET, R.ALREADY_CHECKED_IN},
+    {R.UNKNOWN_TICKET, R.NOT_CONFIRMED},
+    {R.UNKNOWN_TICKET, R.NOT_ON_LIST},
+    {R.UNKNOWN_TICKET, R.LIST_NOT_OPEN},
+    {R.UNKNOWN_TICKET, R.ALREADY_CHECKED_IN},
+    {R.UNKNOWN_TICKET, R.NOT_CHECKED_IN},
+    {R.UNKNOWN_TICKET, R.FULL},  # an unknown ticket needs no pool
 )
 # Groups of reasons that are mutually exclusive for one command only.
 EXCLUSIVE_BY_CASE: dict[Case, tuple[set[R], ...]] = {
-    change_ticket_type: ({R.UNKNOWN_CATEGORY, R.CATEGORY_NOT_ON_SALE}, {R.UNKNOWN_CATEGORY, R.FULL}),
-    cancel_ticket: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT},),  # the first needs an existing ticket
+    change_ticket_type: ({R.UNKNOWN_TICKET_TYPE, R.TICKET_TYPE_NOT_ON_SALE}, {R.UNKNOWN_TICKET_TYPE, R.FULL}),
+    cancel_ticket: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_TICKET},),  # the first needs an existing ticket
 }
 # Adjacent reasons that belong to different commands or log records, and so never coincide.
 UNRELATED_PAIRS = {
@@ -720,7 +735,7 @@ UNRELATED_PAIRS = {
     (R.NOT_ENDED_YET, R.NOT_DELETABLE),
     (R.NOT_DELETABLE, R.DRAW_NOT_DUE),
     (R.NETWORK_UNPAID, R.ENTRY_LOCKED),
-    (R.ENTRY_LOCKED, R.SPOT_NOT_OFFERED),
+    (R.ENTRY_LOCKED, R.SEAT_NOT_OFFERED),
     (R.DRAW_NOT_DUE, R.WINDOW_NOT_OPEN_YET),
     (R.PAYMENT_REFUSED, R.ALREADY_ENTERED),
     (R.INVITATION_USED, R.UNKNOWN_REGISTRATION),
@@ -729,9 +744,9 @@ UNRELATED_PAIRS = {
     (R.NOT_HELD, R.HOLD_NOT_DUE),
     (R.HOLD_NOT_DUE, R.ORGANIZER_MUST_CONFIRM),
     (R.ORGANIZER_MUST_CONFIRM, R.ORGANIZER_MUST_CHANGE),
-    (R.SEAT_CHECKED_IN, R.TICKET_REPLACED),
-    (R.NOT_CONFIRMED, R.CARD_USED_UP),
-    (R.CARD_USED_UP, R.REFUND_IN_PROGRESS),
+    (R.TICKET_CHECKED_IN, R.TICKET_REPLACED),
+    (R.NOT_CONFIRMED, R.PASS_USED_UP),
+    (R.PASS_USED_UP, R.REFUND_IN_PROGRESS),
     (R.REFUND_IN_PROGRESS, R.NOT_ON_LIST),
     (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
 }

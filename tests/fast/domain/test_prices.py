@@ -6,8 +6,6 @@ None for the default. An order's tickets are in `seats`.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.conference import registration_after
@@ -17,10 +15,11 @@ from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 # The discount is in hundredths of a percent. `locks=False` means that a code does not itself restrict sales.
 HALF_PRICE_CODE = AccessCode("half", discount=Discount(DiscountKind.PERCENT, value=5_000), locks=False)
-STAFF_CODE = AccessCode("staff", categories=("crew",), locks=False)
+STAFF_CODE = AccessCode("staff", ticket_types=("crew",), locks=False)
 
 
 def flexible_price_spec(**changes: object) -> EventSpec:
@@ -31,10 +30,10 @@ def flexible_price_spec(**changes: object) -> EventSpec:
         make_ticket_type("crew", needs_code=True),
     )
     return event_spec(
-        categories=tickets,
+        ticket_types=tickets,
         payment=PaymentTerms(at_door=True),
         access_codes=(HALF_PRICE_CODE, STAFF_CODE),
-        codes_by_category=True,
+        codes_by_ticket_type=True,
         **changes,
     )
 
@@ -48,9 +47,9 @@ def partition() -> Partition:
 def test_chosen_price_replaces_the_default_and_can_be_discounted(partition: Partition):
     event = partition.create(flexible_price_spec())
     order = registration_after(partition.register(event, "std", "std", "fix", prices=(1_000, None, None)))
-    assert [ticket.price_minor for ticket in order.seats] == [1_000, 2_500, 3_000]
+    assert [ticket.price_minor for ticket in order.items] == [1_000, 2_500, 3_000]
     order = registration_after(partition.register(event, "std", prices=(4_000,), access_code="half"))
-    assert [ticket.price_minor for ticket in order.seats] == [2_000]
+    assert [ticket.price_minor for ticket in order.items] == [2_000]
 
 
 @pytest.mark.parametrize(

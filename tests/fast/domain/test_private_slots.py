@@ -23,7 +23,9 @@ def booked_room(rules, people):
     ]
     programme = tuple(ProgrammeItem("19:00", event_spec().title, slots=row) for row in rows)
     kinds = make_ticket_type("std"), make_ticket_type("outside")
-    event = partition.create(event_spec(capacity=20, categories=kinds, programme=programme, passing_on=True))
+    event = partition.create(
+        event_spec(capacity=20, ticket_types=kinds, programme=programme, passing_on=True)
+    )
     request = Register("ada", dummy_payload("ada"), ("std",) * people, 1, slots=(SLOTS[0],) * people)
     order = partition.submit(request, event, actor=Actor.REGISTRANT).decision.subject
 

@@ -6,7 +6,6 @@ decision and its facts. A reminder is one such fact, which `fan_out` maps to a m
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -26,6 +25,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import evolve
 from veltrix.domain.validation.event import check_spec
+from veltrix.domain.values import replace
 
 HOUR_MS = 3_600_000
 INITIAL_TIME = datetime.fromtimestamp(NOW_MS / 1000, UTC)

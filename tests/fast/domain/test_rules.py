@@ -11,8 +11,6 @@ earlier ones.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.partition import (
@@ -43,6 +41,7 @@ from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.legacy import limits as legacy_limits
+from veltrix.domain.values import replace
 
 
 @pytest.fixture(params=[1, limits.NEWEST_RULES], ids="rules-{}".format)
@@ -57,7 +56,7 @@ def partition(request: pytest.FixtureRequest) -> Partition:
         commands.OpenEvent(),
         commands.Cancel("reg_1"),
         commands.Register("person", dummy_payload("cmd_1"), ("std",), form_version=1),
-        commands.CheckIn(seat=1, holder=1, scan_id="scan"),
+        commands.CheckIn(ticket_number=1, holder=1, scan_id="scan"),
         commands.ContinuePromotions(),
     ],
     ids=lambda body: type(body).__name__,
@@ -83,7 +82,7 @@ def test_other_organizers_command_is_refused_and_triggers_no_due_promotions(part
 def test_limits_apply_to_an_event_created_in_the_same_batch(partition: Partition):
     """An uncommitted event cannot be loaded from the ledger, so its in-memory state must be complete."""
     event = partition.create(event_spec(one_per_email=True))
-    ticket = partition.registration(partition.registered(event, person="ann")).seats[0]
+    ticket = partition.registration(partition.registered(event, person="ann")).items[0]
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
     assert (
         partition.submit(commands.CheckIn(ticket.number, holder=1, scan_id="scan"), event).decision.refusal
@@ -162,7 +161,7 @@ def test_an_event_ends_at_its_end_and_not_a_millisecond_before(partition: Partit
 def test_cancelled_checked_in_ticket_does_not_block_a_transfer(partition: Partition):
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
-    ticket = partition.registration(registration).seats[0].number
+    ticket = partition.registration(registration).items[0].number
     partition.submit(commands.CheckIn(ticket, holder=1, scan_id="scan"), event)
     partition.submit(commands.Cancel(registration, ticket), event)
     transferred = partition.submit(commands.Transfer(registration, "bob", dummy_payload("cmd_1")), event)
@@ -175,17 +174,17 @@ def test_transfer_fact_includes_the_previous_registration(partition: Partition, 
     event = partition.create(event_spec())
     registration = partition.registered(event, person="ann")
     before = partition.registration(registration)
-    seat = None if whole else before.seats[0].number
+    ticket_number = None if whole else before.items[0].number
     fact, *received = partition.submit(
-        commands.Transfer(registration, "bob", dummy_payload("cmd_1"), seat), event
+        commands.Transfer(registration, "bob", dummy_payload("cmd_1"), ticket_number), event
     ).facts
-    assert (fact.person, fact.previous, fact.seat) == ("bob", before, seat)
+    assert (fact.person, fact.previous, fact.ticket_number) == ("bob", before, ticket_number)
     after = partition.registration(registration)
     assert (after.person, after.holder) == (("bob", 2) if whole else ("ann", 1))
     # Since rules version 4, a single transferred ticket becomes a registration of its own.
     splits = not whole and partition.state.rules_version >= VERSION_4
     assert [other.registration.person for other in received] == (["bob"] if splits else [])
-    assert after.seats[0].holder == (1 if splits else 2)
+    assert after.items[0].holder == (1 if splits else 2)
 
 
 def test_hold_extension_is_capped_at_the_maximum_duration(partition: Partition):
@@ -239,7 +238,7 @@ def test_party_larger_than_the_capacity_is_refused_instead_of_waitlisted(partiti
 def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition):
     pools = (PoolSpec("main", capacity=5), PoolSpec("kitchen", capacity=1))
     spec = event_spec(
-        pools=pools, categories=(make_ticket_type("std"), make_ticket_type("veg", "main", "kitchen"))
+        pools=pools, ticket_types=(make_ticket_type("std"), make_ticket_type("veg", "main", "kitchen"))
     )
     event = partition.create(spec)
     assert partition.register(event, "std", "veg", "veg").decision.refusal is Refusal.FULL
@@ -276,8 +275,8 @@ def test_strict_waitlist_leaves_a_free_seat_idle(partition: Partition):
 def test_strict_waitlist_offers_freed_seats_in_order(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     [ann, bob, cyd] = partition.state_of(event).registrations
-    seat = partition.registration(ann).seats[0].number
-    freed = partition.submit(commands.Cancel(ann, seat), event)
+    ticket_number = partition.registration(ann).items[0].number
+    freed = partition.submit(commands.Cancel(ann, ticket_number), event)
     assert [(fact.kind, fact.registration and fact.registration.id) for fact in freed.facts[1:]] == [
         (FactKind.REGISTRATION_PROMOTED, bob)
     ]
@@ -296,7 +295,9 @@ def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Part
 
 def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
     pools = (PoolSpec("main", capacity=1), PoolSpec("side", capacity=5))
-    spec = event_spec(pools=pools, categories=(make_ticket_type("std"), make_ticket_type("on_side", "side")))
+    spec = event_spec(
+        pools=pools, ticket_types=(make_ticket_type("std"), make_ticket_type("on_side", "side"))
+    )
     event = partition.create(replace(spec, waitlist=Waitlist(size=5)))
     partition.registered(event, "std")
     assert fact_kinds(partition.register(event, "std")) == [FactKind.REGISTRATION_WAITLISTED]
@@ -305,16 +306,16 @@ def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
 
 def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
     ticket_types = (make_ticket_type("std", price_minor=100), make_ticket_type("vip", price_minor=900))
-    event = partition.create(event_spec(categories=ticket_types))
+    event = partition.create(event_spec(ticket_types=ticket_types))
     registration = partition.registered(event)
     raised = (replace(ticket_types[0], price_minor=500), replace(ticket_types[1], price_minor=1_000))
     partition.submit(
-        commands.ChangeEvent(replace(partition.event(event).spec, categories=raised), if_version=2), event
+        commands.ChangeEvent(replace(partition.event(event).spec, ticket_types=raised), if_version=2), event
     )
-    [ticket] = partition.registration(registration).seats
+    [ticket] = partition.registration(registration).items
     assert ticket.price_minor == 100
     partition.submit(commands.Move(registration, ticket.number, "vip"), event)
-    assert partition.registration(registration).seats[0].price_minor == 1_000
+    assert partition.registration(registration).items[0].price_minor == 1_000
 
 
 def test_lowering_capacity_keeps_existing_registrations(partition: Partition):
@@ -450,7 +451,7 @@ def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partit
     assert (judgement.decision.person, judgement.decision.key_id) == (stored.person, remaining_data.key_id)
     assert fact_kinds(judgement) == [FactKind.REGISTRATION_CHANGED]
     assert addressees(judgement.facts[0]) == []
-    assert partition.registration(registration).box == remaining_data
+    assert partition.registration(registration).payload == remaining_data
 
 
 def test_key_in_use_is_attributed_to_a_guest_only_if_all_its_data_is_theirs(partition: Partition):
@@ -461,7 +462,7 @@ def test_key_in_use_is_attributed_to_a_guest_only_if_all_its_data_is_theirs(part
     partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registration(partition.registered(event))
-    key_id = registration.box.key_id
+    key_id = registration.payload.key_id
 
     def attribute_key(whole: bool = False) -> tuple[Refusal | None, str | None, str | None]:
         body = commands.AttributeKey("guest", key_id, registration.id, whole)

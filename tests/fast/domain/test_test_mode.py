@@ -41,7 +41,7 @@ def pay_in_test_mode(partition, registration, amount_minor=30_000, payment=FIRST
         payment,
         MoneySource.PROVIDER,
         question=payment,
-        practice=True,
+        test_mode=True,
     )
     return partition.submit(body, registration.event, actor=Actor.SYSTEM)
 
@@ -57,14 +57,14 @@ def register_online(partition, event, *tickets):
 def test_test_ticket_is_refused_at_check_in_even_after_its_deletion(partition: Partition, event: str):
     registration = register_online(partition, event)
     submit_as_buyer(
-        partition, registration, commands.OpenPayment(registration.id, FIRST_PAYMENT, practice=True)
+        partition, registration, commands.OpenPayment(registration.id, FIRST_PAYMENT, test_mode=True)
     )
     after = registration_after(pay_in_test_mode(partition, registration))
     assert (after.status, after.is_test_mode) == (RegistrationStatus.CONFIRMED, True)
-    scan = commands.CheckIn(after.seats[0].number, holder=1, scan_id="scan")
-    assert partition.submit(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
+    scan = commands.CheckIn(after.items[0].number, holder=1, scan_id="scan")
+    assert partition.submit(scan, event).decision.refusal is Refusal.TEST_MODE_TICKET
     end_test_mode(partition, registration)
-    assert partition.submit(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
+    assert partition.submit(scan, event).decision.refusal is Refusal.TEST_MODE_TICKET
 
 
 def test_invoice_is_refused_for_a_test_ticket(partition: Partition, event: str):
@@ -72,7 +72,7 @@ def test_invoice_is_refused_for_a_test_ticket(partition: Partition, event: str):
     registration = register_online(partition, event)
     pay_in_test_mode(partition, registration)
     judgement = submit_as_buyer(
-        partition, registration, commands.IssueInvoice(registration.id, "A-", "en", registration.box)
+        partition, registration, commands.IssueInvoice(registration.id, "A-", "en", registration.payload)
     )
     assert judgement.decision.refusal is Refusal.PAYMENT_REFUSED
 
@@ -82,9 +82,9 @@ def test_invoiced_order_cannot_be_paid_in_test_mode(partition: Partition, event:
     confirmed = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     held = register_online(partition, event)
     for order in (confirmed, held):
-        submit_as_buyer(partition, order, commands.IssueInvoice(order.id, "A-", "en", order.box))
+        submit_as_buyer(partition, order, commands.IssueInvoice(order.id, "A-", "en", order.payload))
         open_result = submit_as_buyer(
-            partition, order, commands.OpenPayment(order.id, FIRST_PAYMENT, practice=True)
+            partition, order, commands.OpenPayment(order.id, FIRST_PAYMENT, test_mode=True)
         )
         assert open_result.decision.refusal is Refusal.PAYMENT_REFUSED
         assert pay_in_test_mode(partition, order).decision.refusal is Refusal.PAYMENT_REFUSED
@@ -123,16 +123,16 @@ def test_real_and_test_online_payments_cannot_be_mixed(partition: Partition, eve
     open_payment(partition, real_order)
     record_provider_payment(partition, real_order, 30_000)
     submit_as_buyer(
-        partition, real_order, commands.ChooseAddOn(real_order.id, real_order.seats[0].number, "rust")
+        partition, real_order, commands.ChooseAddOn(real_order.id, real_order.items[0].number, "rust")
     )
     open_result = submit_as_buyer(
-        partition, real_order, commands.OpenPayment(real_order.id, FIRST_PAYMENT, practice=True)
+        partition, real_order, commands.OpenPayment(real_order.id, FIRST_PAYMENT, test_mode=True)
     )
     assert open_result.decision.refusal is Refusal.PAYMENT_REFUSED
     assert pay_in_test_mode(partition, real_order).decision.refusal is Refusal.PAYMENT_REFUSED
     pay_in_test_mode(partition, test_order)
     submit_as_buyer(
-        partition, test_order, commands.ChooseAddOn(test_order.id, test_order.seats[0].number, "rust")
+        partition, test_order, commands.ChooseAddOn(test_order.id, test_order.items[0].number, "rust")
     )
     assert open_payment(partition, test_order).decision.refusal is Refusal.PAYMENT_REFUSED
 
@@ -143,7 +143,9 @@ def test_transferred_test_ticket_remains_a_test_ticket(partition: Partition, eve
     judgement = submit_as_buyer(
         partition,
         registration,
-        commands.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
+        commands.Transfer(
+            registration.id, "someone", registration.payload, ticket_number=registration.items[0].number
+        ),
     )
     assert [fact.registration.is_test_mode for fact in judgement.facts] == [True, True]
 
@@ -151,12 +153,14 @@ def test_transferred_test_ticket_remains_a_test_ticket(partition: Partition, eve
 def test_test_payment_also_marks_a_ticket_transferred_during_checkout(partition: Partition, event: str):
     registration = register_online(partition, event, "std", "std")
     submit_as_buyer(
-        partition, registration, commands.OpenPayment(registration.id, FIRST_PAYMENT, practice=True)
+        partition, registration, commands.OpenPayment(registration.id, FIRST_PAYMENT, test_mode=True)
     )
     submit_as_buyer(
         partition,
         registration,
-        commands.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
+        commands.Transfer(
+            registration.id, "someone", registration.payload, ticket_number=registration.items[0].number
+        ),
     )
     judgement = pay_in_test_mode(partition, registration, 60_000)
     assert {fact.registration.id for fact in judgement.facts} > {registration.id}

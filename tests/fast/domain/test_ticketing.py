@@ -12,7 +12,6 @@ upgrades.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -62,6 +61,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 
 @pytest.fixture
@@ -71,7 +71,7 @@ def partition() -> Partition:
 
 
 def ticket_of_type(registration: Registration, key: str) -> Ticket:
-    return next(ticket for ticket in registration.seats if ticket.category == key)
+    return next(ticket for ticket in registration.items if ticket.ticket_type == key)
 
 
 def record_payment(partition: Partition, registration: Registration, amount_minor: int) -> Judgement:
@@ -94,7 +94,7 @@ def test_a_full_workshop_does_not_close_the_conference(partition: Partition):
 def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
     """The type `both` needs the conference and the workshop pool. A conference-only ticket overtakes it."""
     both = make_ticket_type("both", "main", "rust")
-    event = partition.create(conference(categories=(make_ticket_type("std"), both)))
+    event = partition.create(conference(ticket_types=(make_ticket_type("std"), both)))
     for ticket_type in ("both", "both", "std"):
         partition.register(event, ticket_type)
     assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
@@ -103,7 +103,7 @@ def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
 def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
     """If the conference fills up meanwhile, the party waits for that too, at its original place."""
     both = make_ticket_type("both", "main", "rust")
-    event = partition.create(conference(seats=3, categories=(make_ticket_type("std"), both)))
+    event = partition.create(conference(seats=3, ticket_types=(make_ticket_type("std"), both)))
     first = partition.registered(event, "both")
     waiting = partition.registered(event, "both")
     other = partition.registered(event, "std")
@@ -145,7 +145,7 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
 
 def test_full_workshop_blocks_the_conference_only_under_old_rules():
     """Logs decided before rules version 4 must replay unchanged."""
-    spec = conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
+    spec = conference(ticket_types=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
     rules_3, rules_4 = partition_with_rules(3), partition_with_rules(VERSION_4)
     for partition in (rules_3, rules_4):
         event = partition.create(spec)
@@ -159,7 +159,7 @@ def test_full_workshop_blocks_the_conference_only_under_old_rules():
 def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
     partition = partition_with_rules(3)
     event = partition.create(
-        conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
+        conference(ticket_types=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
     )
     for ticket_type in ("both", "both", "std"):
         partition.register(event, ticket_type)
@@ -215,7 +215,7 @@ def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_toge
         for registration in registrations.values()
         if registration and registration.id not in (first.id, anna.id)
     )
-    partition.submit(commands.ChooseAddOn(second.id, second.seats[0].number, "rust"), event)
+    partition.submit(commands.ChooseAddOn(second.id, second.items[0].number, "rust"), event)
     partition.submit(commands.Cancel(first.id), event)
     assert addons(partition.registration(anna.id)) == {"rust": AddOnStatus.GIVEN}
     assert addons(partition.registration(second.id)) == {"rust": AddOnStatus.WAITING}
@@ -224,7 +224,7 @@ def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_toge
 def test_an_addon_needs_room_in_all_its_pools(partition: Partition):
     """A workshop with lunch waits while either is full."""
     lunch = make_ticket_type("lunch", "rust", "dinner", addon_to=())
-    event = partition.create(conference(categories=(*conference().categories, lunch)))
+    event = partition.create(conference(ticket_types=(*conference().ticket_types, lunch)))
     with_workshop(partition, event, "dinner")
     waiting = with_workshop(partition, event, "lunch")
     assert addons(waiting) == {"lunch": AddOnStatus.WAITING}
@@ -235,7 +235,7 @@ def test_waitlisted_addon_counts_as_the_one_choice_of_its_group(partition: Parti
     event = partition.create(conference())
     with_workshop(partition, event)
     waiting = with_workshop(partition, event)
-    ticket, workshop = waiting.seats
+    ticket, workshop = waiting.items
     both = submit_as_buyer(partition, waiting, commands.ChooseAddOn(waiting.id, ticket.number, "cook"))
     assert both.decision.refusal is Refusal.ADDON_NOT_ALLOWED
     moved = submit_as_buyer(partition, waiting, commands.Move(waiting.id, workshop.number, "cook"))
@@ -279,9 +279,9 @@ def test_cancelling_a_ticket_ends_its_addons(partition: Partition):
     event = partition.create(conference())
     chosen = ((0, "rust"), (0, "dinner"), (1, "rust"))
     party = registration_after(partition.register(event, "std", "std", addons=chosen))
-    partition.submit(commands.Cancel(party.id, party.seats[0].number), event)
+    partition.submit(commands.Cancel(party.id, party.items[0].number), event)
     after = partition.registration(party.id)
-    assert [(ticket.category, ticket.has_place) for ticket in after.seats] == [
+    assert [(ticket.ticket_type, ticket.has_place) for ticket in after.items] == [
         *(("std", False), ("std", True)),
         *(("rust", False), ("dinner", False), ("rust", True)),
     ]
@@ -291,23 +291,23 @@ def test_cancelling_a_ticket_ends_its_addons(partition: Partition):
 def test_repeatedly_choosing_and_cancelling_an_addon_reuses_its_number(partition: Partition):
     event = partition.create(conference())
     registration = partition.registration(partition.registered(event))
-    [ticket] = registration.seats
+    [ticket] = registration.items
     for _ in range(3):
         chosen = submit_as_buyer(
             partition, registration, commands.ChooseAddOn(registration.id, ticket.number, "rust")
         )
-        seat = ticket_of_type(registration_after(chosen), "rust").number
-        submit_as_buyer(partition, registration, commands.Cancel(registration.id, seat))
-    assert [item.number for item in partition.registration(registration.id).seats] == [1, 2]
+        ticket_number = ticket_of_type(registration_after(chosen), "rust").number
+        submit_as_buyer(partition, registration, commands.Cancel(registration.id, ticket_number))
+    assert [item.number for item in partition.registration(registration.id).items] == [1, 2]
 
 
 def test_one_ticket_code_covers_the_addons(partition: Partition):
     """A workshop has no code of its own that could open the main door."""
     event = partition.create(conference())
-    ticket, workshop = with_workshop(partition, event).seats
+    ticket, workshop = with_workshop(partition, event).items
     assert (
         partition.submit(commands.CheckIn(workshop.number, holder=1, scan_id="a"), event).decision.refusal
-        is Refusal.UNKNOWN_SEAT
+        is Refusal.UNKNOWN_TICKET
     )
     assert (
         partition.submit(commands.CheckIn(ticket.number, holder=1, scan_id="b"), event).decision.refusal
@@ -317,7 +317,7 @@ def test_one_ticket_code_covers_the_addons(partition: Partition):
 
 # -- codes ---------------------------------------------------------------------------------------
 
-SPEAKER_CODE = AccessCode("speakers", uses=2, categories=("speaker", "speakers-dinner"))
+SPEAKER_CODE = AccessCode("speakers", uses=2, ticket_types=("speaker", "speakers-dinner"))
 
 
 def spec_with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
@@ -326,8 +326,8 @@ def spec_with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
         make_ticket_type("speaker"),
         make_ticket_type("speakers-dinner", "dinner", addon_to=("speaker",)),
     )
-    spec = conference(places=5, codes_by_category=True, access_codes=codes or (SPEAKER_CODE,), **changes)
-    return replace(spec, categories=(*spec.categories, *speaker_types))
+    spec = conference(places=5, codes_by_ticket_type=True, access_codes=codes or (SPEAKER_CODE,), **changes)
+    return replace(spec, ticket_types=(*spec.ticket_types, *speaker_types))
 
 
 def test_speaker_code_locks_only_the_speaker_ticket_type(partition: Partition):
@@ -350,13 +350,13 @@ def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     assert refused is Refusal.ACCESS_CODE_INVALID
     registration = partition.registration(partition.registered(event, "std", access_code="sale"))
     moved = submit_as_buyer(
-        partition, registration, commands.Move(registration.id, registration.seats[0].number, "speaker")
+        partition, registration, commands.Move(registration.id, registration.items[0].number, "speaker")
     )
-    assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
+    assert moved.decision.refusal is Refusal.TICKET_TYPE_NOT_ON_SALE
 
 
 def test_legacy_codes_lock_the_whole_event_and_count_registrations(partition: Partition):
-    event = partition.create(replace(spec_with_speakers(), codes_by_category=False))
+    event = partition.create(replace(spec_with_speakers(), codes_by_ticket_type=False))
     assert partition.register(event, "std").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     party = partition.register(event, "speaker", "speaker", access_code="speakers")
     assert party.decision.refusal is None
@@ -387,11 +387,11 @@ def test_the_code_of_a_ticket_still_counts_when_addons_are_chosen(partition: Par
     event = partition.create(spec_with_speakers())
     registration = partition.registration(partition.registered(event, "speaker", access_code="speakers"))
     other = partition.registration(partition.registered(event, "std"))
-    chosen = commands.ChooseAddOn(registration.id, registration.seats[0].number, "speakers-dinner")
+    chosen = commands.ChooseAddOn(registration.id, registration.items[0].number, "speakers-dinner")
     assert submit_as_buyer(partition, registration, chosen).decision.refusal is None
     assert partition.state_of(event).code_uses == {"speakers": 1}
-    moved = submit_as_buyer(partition, other, commands.Move(other.id, other.seats[0].number, "speaker"))
-    assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
+    moved = submit_as_buyer(partition, other, commands.Move(other.id, other.items[0].number, "speaker"))
+    assert moved.decision.refusal is Refusal.TICKET_TYPE_NOT_ON_SALE
 
 
 @pytest.mark.parametrize(
@@ -409,11 +409,11 @@ def test_the_code_of_a_ticket_still_counts_when_addons_are_chosen(partition: Par
 def test_code_discounts_only_its_ticket_types_and_never_below_zero_or_upward(
     partition: Partition, discount: Discount, price_minor: int
 ):
-    code = AccessCode("code", categories=("std",), discount=discount, locks=False)
+    code = AccessCode("code", ticket_types=("std",), discount=discount, locks=False)
     event = partition.create(spec_with_speakers(code))
     registration = with_workshop(partition, event, access_code="code")
-    assert [ticket.price_minor for ticket in registration.seats] == [price_minor, 5_000]
-    assert [ticket.code or None for ticket in registration.seats] == ["code", None]
+    assert [ticket.price_minor for ticket in registration.items] == [price_minor, 5_000]
+    assert [ticket.code or None for ticket in registration.items] == ["code", None]
 
 
 def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partition):
@@ -421,7 +421,7 @@ def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partitio
     code = AccessCode("code", uses=2, discount=Discount(DiscountKind.PRICE, value=0), locks=False)
     event = partition.create(spec_with_speakers(code))
     party = registration_after(partition.register(event, "std", "std", "std", access_code="code"))
-    assert [ticket.price_minor for ticket in party.seats] == [0, 0, 30_000]
+    assert [ticket.price_minor for ticket in party.items] == [0, 0, 30_000]
     assert partition.register(event, "std", access_code="code").decision.refusal is (
         Refusal.ACCESS_CODE_USED_UP
     )
@@ -467,16 +467,16 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
     """Ben's link can correct and cancel his ticket, but cannot touch Anna's or change the price."""
     event = partition.create(conference())
     party = register_two_friends(partition, event)
-    annas, bens, *_ = party.seats
+    annas, bens, *_ = party.items
     corrected = commands.ChangeAnswers(party.id, "ben", dummy_payload("cmd_" + "1" * 32), form_version=1)
     assert submit_as_attendee(partition, party, bens, corrected).decision.refusal is None
     after = partition.registration(party.id)
-    assert (after.box, after.seats[1].box) == (party.box, corrected.box)
+    assert (after.payload, after.items[1].payload) == (party.payload, corrected.payload)
     for body, refusal in (
-        (commands.Cancel(party.id, annas.number), Refusal.UNKNOWN_SEAT),
-        (commands.Cancel(party.id), Refusal.UNKNOWN_SEAT),
-        (commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), annas.number), Refusal.UNKNOWN_SEAT),
-        (commands.Transfer(party.id, "cleo", dummy_payload("cmd_1")), Refusal.UNKNOWN_SEAT),
+        (commands.Cancel(party.id, annas.number), Refusal.UNKNOWN_TICKET),
+        (commands.Cancel(party.id), Refusal.UNKNOWN_TICKET),
+        (commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), annas.number), Refusal.UNKNOWN_TICKET),
+        (commands.Transfer(party.id, "cleo", dummy_payload("cmd_1")), Refusal.UNKNOWN_TICKET),
         (commands.ChooseAddOn(party.id, bens.number, "dinner"), Refusal.ORGANIZER_MUST_CHANGE),
         (commands.Move(party.id, bens.number, "student"), Refusal.ORGANIZER_MUST_CHANGE),
     ):
@@ -485,7 +485,7 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
         submit_as_attendee(partition, party, bens, commands.Cancel(party.id, bens.number)).decision.refusal
         is None
     )
-    assert [ticket.active for ticket in partition.registration(party.id).seats] == [True, False, True, False]
+    assert [ticket.active for ticket in partition.registration(party.id).items] == [True, False, True, False]
 
 
 def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition: Partition):
@@ -493,15 +493,19 @@ def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition:
     event = partition.create(conference())
     ahead = registration_after(partition.register(event, "std", addons=((0, "rust"),)))
     anna = with_workshop(partition, event, "rust", "dinner", person="anna")
-    transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.seats[0].number)
+    transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.items[0].number)
     judgement = submit_as_buyer(partition, anna, transfer)
     assert fact_kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
     cleo = registration_after(judgement)
-    assert (cleo.person, cleo.box, cleo.status) == ("cleo", transfer.box, RegistrationStatus.CONFIRMED)
+    assert (cleo.person, cleo.payload, cleo.status) == (
+        "cleo",
+        transfer.payload,
+        RegistrationStatus.CONFIRMED,
+    )
     assert addons(cleo) == {"rust": AddOnStatus.WAITING, "dinner": AddOnStatus.GIVEN}
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
     submit_as_buyer(partition, anna, commands.Cancel(anna.id))
-    for ticket in anna.seats:
+    for ticket in anna.items:
         refused = submit_as_buyer(partition, anna, commands.Cancel(anna.id, ticket.number))
         assert refused.decision.refusal is Refusal.NOT_ACTIVE
     partition.submit(commands.Cancel(ahead.id), event)
@@ -514,7 +518,7 @@ def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition)
     record_payment(partition, party, 70_000)
     cleo = registration_after(
         partition.submit(
-            commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.seats[1].number), event
+            commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.items[1].number), event
         )
     )
     for registration in (partition.registration(party.id), cleo):
@@ -531,7 +535,7 @@ def test_transferring_a_registration_leaves_guests_tickets_unchanged(partition: 
     )
     assert (after.person, after.holder) == ("cleo", 2)
     assert [ticket.holder for ticket in after.tickets()] == [2, 1]
-    assert after.seats[1].box == party.seats[1].box
+    assert after.items[1].payload == party.items[1].payload
 
 
 def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition: Partition):
@@ -539,7 +543,7 @@ def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition:
     partition.registered(event)
     party = register_two_friends(partition, event)
     judgement = partition.submit(
-        commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.seats[1].number), event
+        commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.items[1].number), event
     )
     assert fact_kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED]
     assert [(ticket.person or None, ticket.holder) for ticket in registration_after(judgement).tickets()] == [
@@ -580,12 +584,14 @@ def test_transfer_respects_one_per_email_unless_it_is_to_oneself(partition: Part
     event = partition.create(conference(one_per_email=True))
     anna = partition.registration(partition.registered(event, person="anna"))
     partition.registered(event, person="ben")
-    seat = anna.seats[0].number
-    to_ben = partition.submit(commands.Transfer(anna.id, "ben", dummy_payload("cmd_1"), seat), event)
+    ticket_number = anna.items[0].number
+    to_ben = partition.submit(commands.Transfer(anna.id, "ben", dummy_payload("cmd_1"), ticket_number), event)
     assert to_ben.decision.refusal is Refusal.ALREADY_REGISTERED
-    to_anna = partition.submit(commands.Transfer(anna.id, "anna", dummy_payload("cmd_1"), seat), event)
+    to_anna = partition.submit(
+        commands.Transfer(anna.id, "anna", dummy_payload("cmd_1"), ticket_number), event
+    )
     assert fact_kinds(to_anna) == [FactKind.REGISTRATION_TRANSFERRED]
-    assert registration_after(to_anna).seats[0].holder == 2
+    assert registration_after(to_anna).items[0].holder == 2
 
 
 # -- payment -------------------------------------------------------------------------------------
@@ -608,7 +614,7 @@ def test_only_orders_paid_by_bank_transfer_are_held(partition: Partition, bank_t
     assert held.hold_deadline_ms == partition.now_ms + 14 * DAY_S * 1000
     free = partition.create(
         conference(
-            slug="free", categories=(make_ticket_type("std"),), payment=PaymentTerms(transfer=TRANSFER)
+            slug="free", ticket_types=(make_ticket_type("std"),), payment=PaymentTerms(transfer=TRANSFER)
         )
     )
     assert registration_after(partition.register(free, "std")).status is RegistrationStatus.CONFIRMED
@@ -645,10 +651,10 @@ def test_waitlisted_addon_keeps_the_price_at_the_time_of_request(
     assert second.total_minor() == 30_000
     spec = partition.event(bank_transfer_event).spec
     doubled = tuple(
-        replace(ticket_type, price_minor=ticket_type.price_minor * 2) for ticket_type in spec.categories
+        replace(ticket_type, price_minor=ticket_type.price_minor * 2) for ticket_type in spec.ticket_types
     )
     partition.submit(
-        commands.ChangeEvent(replace(spec, categories=doubled), if_version=2), bank_transfer_event
+        commands.ChangeEvent(replace(spec, ticket_types=doubled), if_version=2), bank_transfer_event
     )
     partition.submit(commands.Cancel(first.id), bank_transfer_event)
     assert partition.registration(second.id).total_minor() == 35_000
@@ -664,7 +670,7 @@ def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
     partition = partition_with_rules()
     free = replace(make_ticket_type("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
-    event = partition.create(replace(spec, categories=(*spec.categories, free)))
+    event = partition.create(replace(spec, ticket_types=(*spec.ticket_types, free)))
     partition.advance_time((spec.starts_ms() - partition.now_ms) / 1000 - 4 * 86_400)
     assert partition.register(event, "std").decision.refusal is Refusal.PAYMENT_REFUSED
     assert registration_after(partition.register(event, "free")).status is RegistrationStatus.CONFIRMED
@@ -680,7 +686,7 @@ def test_unpaid_addon_expires_without_affecting_its_paid_ticket(
         submit_as_buyer(
             partition,
             registration,
-            commands.ChooseAddOn(registration.id, registration.seats[0].number, "rust"),
+            commands.ChooseAddOn(registration.id, registration.items[0].number, "rust"),
         )
     )
     assert (chosen.status, addons(chosen)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.HELD})
@@ -700,7 +706,7 @@ def test_unpaid_addon_expires_without_affecting_its_paid_ticket(
 
 def test_each_addon_has_its_own_deadline(partition: Partition, bank_transfer_event: str):
     registration = buy_ticket(partition, bank_transfer_event)
-    ticket = registration.seats[0].number
+    ticket = registration.items[0].number
     submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, ticket, "rust"))
     partition.advance_time(DAY_S)
     chosen = registration_after(
@@ -723,7 +729,7 @@ def test_each_addon_has_its_own_deadline(partition: Partition, bank_transfer_eve
 def test_an_addon_does_not_extend_the_hold_of_a_ticket(partition: Partition, bank_transfer_event: str):
     held = registration_after(partition.register(bank_transfer_event, "std"))
     partition.advance_time(DAY_S)
-    chosen = submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, held.seats[0].number, "rust"))
+    chosen = submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, held.items[0].number, "rust"))
     assert registration_after(chosen).hold_deadline_ms == held.hold_deadline_ms
 
 
@@ -770,8 +776,8 @@ def test_late_payment_reinstates_the_ticket_without_a_resold_addon(
 def test_cancelling_the_unpaid_ticket_confirms_the_paid_one(partition: Partition, bank_transfer_event: str):
     party = registration_after(partition.register(bank_transfer_event, "std", "std"))
     record_payment(partition, party, 30_000)
-    cancelled = submit_as_buyer(partition, party, commands.Cancel(party.id, party.seats[1].number))
-    assert fact_kinds(cancelled) == [FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
+    cancelled = submit_as_buyer(partition, party, commands.Cancel(party.id, party.items[1].number))
+    assert fact_kinds(cancelled) == [FactKind.REGISTRATION_TICKET_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_holder(
@@ -779,8 +785,8 @@ def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_hol
 ):
     held = registration_after(partition.register(bank_transfer_event, "student"))
     registration = registration_after(record_payment(partition, held, 10_000))
-    upgrade = commands.Move(registration.id, registration.seats[0].number, "std")
+    upgrade = commands.Move(registration.id, registration.items[0].number, "std")
     assert submit_as_buyer(partition, registration, upgrade).decision.refusal is Refusal.PAYMENT_REFUSED
     assert registration_after(partition.submit(upgrade, bank_transfer_event)).total_minor() == 30_000
-    downgrade = commands.Move(registration.id, registration.seats[0].number, "student")
+    downgrade = commands.Move(registration.id, registration.items[0].number, "student")
     assert registration_after(submit_as_buyer(partition, registration, downgrade)).total_minor() == 10_000

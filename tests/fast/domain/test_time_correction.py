@@ -8,8 +8,6 @@ decision and its facts. Its clock starts at `NOW_MS`, and tests advance it to si
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -26,6 +24,7 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import replace
 
 DAY_S = 24 * 3600
 times = st.integers(0, 2**48)

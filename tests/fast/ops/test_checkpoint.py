@@ -6,14 +6,13 @@ the facts in the ledger, and replays only the new log. The input is recordings: 
 released version of the business rules.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
 from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryLedger, MemoryLog
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import replace
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
@@ -107,7 +106,7 @@ def miscount_taken_seats(tables, partition):
     "damage",
     [
         miscount_taken_seats,
-        lambda tables, partition: tables.seats.popitem(),
+        lambda tables, partition: tables.tickets.popitem(),
         lambda tables, partition: partition.decisions.pop(5),
         lambda tables, partition: partition.facts.pop(1),
         lambda tables, partition: partition.facts.pop(),

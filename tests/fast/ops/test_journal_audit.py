@@ -5,16 +5,14 @@ The journal's rows derive from the money entries of facts, which `sale.ledger.al
 registration to another date in two commands, leaving and joining. Between them, its money is in transit.
 """
 
-from dataclasses import replace
-
 import pytest
-from msgspec.structs import replace as replace_fields
 
 from tests.support.domain.partition import ORGANIZER
 from tests.support.journal import Sale, all_rows, audit_problems, create_journal, no_rebookings
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain.commands import Actor, JoinOccurrence, LeaveOccurrence
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.values import replace
 from veltrix.ops.audit import AuditReport
 from veltrix.ops.findings import State
 from veltrix.ops.journal_audit import JournalAudit, JournalReport
@@ -36,11 +34,11 @@ def unfinished_rebooking():
     # `seats` are ticket numbers: the old registration has ticket 1, and the new one ticket 2.
     new = sale.partition.registration(sale.register("std"))
     sale.submit(
-        LeaveOccurrence(old, sale.partition.registration(old).person, to=new.id, seats=(1,)),
+        LeaveOccurrence(old, sale.partition.registration(old).person, to=new.id, ticket_numbers=(1,)),
         actor=Actor.SYSTEM,
     )
     handover = sale.partition.registration(old).account.rebooked
-    return sale, JoinOccurrence(new.id, new.person, seats=(2,), handover=handover, confirm=True)
+    return sale, JoinOccurrence(new.id, new.person, ticket_numbers=(2,), handover=handover, confirm=True)
 
 
 async def problems_with(sale, documents):
@@ -66,7 +64,7 @@ async def test_a_fact_without_its_entry_is_found():
     [
         lambda rows: rows[1:],
         lambda rows: [*rows, replace(rows[0], index=9)],
-        lambda rows: [replace(rows[0], row=replace_fields(rows[0].row, tax_bp=700)), rows[1]],
+        lambda rows: [replace(rows[0], row=replace(rows[0].row, tax_bp=700)), rows[1]],
     ],
 )
 async def test_missing_added_or_changed_row_is_detected(damage):

@@ -1,16 +1,15 @@
 """Tests that audits and restores reproduce the lost VAT histories of release 1.1.0, and nothing else."""
 
 from copy import deepcopy
-from dataclasses import replace
 
 import pytest
-from msgspec.structs import replace as replace_fields
 
 from tests.support.invoices.business import post_payment
 from tests.support.invoices.lost_vat import LOSING_RULES, damaged_event, restart, update
 from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryCoordinator, MemoryLedger
 from veltrix.domain.events.event import VatHistory
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import encode_fact
 from veltrix.ops.audit import audit
 from veltrix.ops.restoring.repair import Stores, repair
@@ -23,13 +22,13 @@ async def audit_of(platform):
 def change_charge(**fields):
     def falsify(order):
         (charge,) = order.account.charges
-        order.account = replace_fields(order.account, charges=(replace_fields(charge, **fields),))
+        order.account = replace(order.account, charges=(replace(charge, **fields),))
 
     return falsify
 
 
 def change_ticket(order):
-    order.seats = (replace(order.seats[0], holder=2),)
+    order.items = (replace(order.items[0], holder=2),)
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ async def test_erased_and_expired_keys_are_neither_lost_nor_recoverable():
         await erase(platform, event, "ada@example.org")
         assert await audit.run() == VaultReport(decrypted=1, erased=1)
         cached_event = await platform.service.foundation.event_cache.latest(event)
-        await platform.service.features.invoices.keys.destroy(cached_event, ada.invoices[0].box.key_id)
+        await platform.service.features.invoices.keys.destroy(cached_event, ada.invoices[0].payload.key_id)
         await wait_for_relay(platform, event)
         assert await audit.run() == VaultReport(erased=2)
         assert await audit.recoverable_keys(backup, str(local_today()), RETENTION_YEARS) == {}
@@ -54,17 +54,17 @@ async def test_lost_keys_are_listed_and_only_those_of_retained_invoices_are_reco
         ada = await register_with_invoice(platform, event, "Ada")
         audit = vault_audit(platform)
         [invoice], backup = ada.invoices, deepcopy(platform.vault)
-        await platform.vault.destroy([ada.box.key_id, invoice.box.key_id])
+        await platform.vault.destroy([ada.payload.key_id, invoice.payload.key_id])
         assert (await audit.run()).losses == [
             Loss("acme", event, ada.id, invoice.order, "person", []),
             Loss("acme", event, ada.id, invoice.order, "invoice", ["PARTY-0001"]),
         ]
         year = int(invoice.date[:4]) + RETENTION_YEARS
         assert [*await audit.recoverable_keys(backup, f"{year}-12-31", RETENTION_YEARS)] == [
-            invoice.box.key_id
+            invoice.payload.key_id
         ]
         assert await audit.recoverable_keys(backup, f"{year + 1}-01-01", RETENTION_YEARS) == {}
-        backup._keys[invoice.box.key_id] = bytes(32)
+        backup._keys[invoice.payload.key_id] = bytes(32)
         assert await audit.recoverable_keys(backup, f"{year}-12-31", RETENTION_YEARS) == {}
 
 
@@ -72,7 +72,7 @@ async def test_wrong_key_is_reported_as_lost():
     """A vault restored from an old backup reuses key ids, so a key's existence proves nothing."""
     async with invoicing_platform() as (platform, event):
         ada = await register_with_invoice(platform, event, "Ada")
-        platform.vault._keys[ada.box.key_id] = bytes(32)
+        platform.vault._keys[ada.payload.key_id] = bytes(32)
         assert [loss.owner for loss in (await vault_audit(platform).run()).losses] == ["person"]
 
 
@@ -94,7 +94,7 @@ async def test_lost_keys_of_records_and_events_are_listed():
     async with running_platform() as platform:
         ada = await register_with_records_under_an_old_key(platform)
         await platform.vault.destroy(
-            [ada.box.key_id, (await platform.ledger.event(ada.event)).event.hash_key]
+            [ada.payload.key_id, (await platform.ledger.event(ada.event)).event.hash_key]
         )
         event, account, note = map(str, (await vault_audit(platform).run()).losses)
         assert event == f"acme, {ada.event}: the event's hash key is missing"

@@ -16,7 +16,7 @@ from tests.support.matrix.model import Model
 from tests.support.matrix.origins import PLAIN, SAMPLES
 from tests.support.paths import ROOT
 from veltrix.domain.commands import KINDS
-from veltrix.foundation.schemas.events import CategoryIn, EventIn
+from veltrix.foundation.schemas.events import EventIn, TicketTypeIn
 
 CELLS = [cell for way in Way for cell in cells_of(way, full=False)]
 
@@ -109,22 +109,22 @@ def test_every_setting_is_in_a_cell_or_declared_irrelevant():
     """A new field of an event or a ticket type needs a feature, an interlude, or a reason above."""
     events = [cell.after.event_body() for cell in CELLS]
     types = [ticket_type for event in events for ticket_type in event["categories"]]
-    assert set(EventIn.__struct_fields__).difference(*events) == names_in(OTHER_EVENT_SETTINGS)
-    assert set(CategoryIn.__struct_fields__).difference(*types) == names_in(OTHER_TYPE_SETTINGS)
+    assert set(EventIn.__struct_encode_fields__).difference(*events) == names_in(OTHER_EVENT_SETTINGS)
+    assert set(TicketTypeIn.__struct_encode_fields__).difference(*types) == names_in(OTHER_TYPE_SETTINGS)
 
 
 def test_every_setting_has_a_sample_for_the_origins():
     """The remaining fields name an event, describe one change, or are set by the sale of a pass."""
     events = [PLAIN | sample for sample in SAMPLES.values()]
     types = [ticket_type for event in events for ticket_type in event["categories"]]
-    assert set(EventIn.__struct_fields__).difference(*events) == {
+    assert set(EventIn.__struct_encode_fields__).difference(*events) == {
         "slug",
         "change_note",
         "keep_sold_vat",
         "notify",
         "full_refund_until",
     }
-    assert set(CategoryIn.__struct_fields__).difference(*types) == {"card"}
+    assert set(TicketTypeIn.__struct_encode_fields__).difference(*types) == {"card"}
 
 
 def test_the_sample_has_all_pairs():

@@ -123,7 +123,7 @@ def test_recording_has_a_paid_ticket_transfer(recorded_responses):
         registrations_of(recorded_responses, "Gus Giver"),
         registrations_of(recorded_responses, "Tara Taker"),
     )
-    assert [seat.get("passed_on", False) for seat in previous_holder["seats"]] == [False, True]
+    assert [ticket.get("passed_on", False) for ticket in previous_holder["seats"]] == [False, True]
     assert (new_holder["status"], new_holder["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
 
 

@@ -35,12 +35,12 @@ def test_swapping_add_ons_of_equal_price_keeps_the_invoice(version):
         make_ticket_type(key, price_minor=4000, addon_to=(), group="noon") for key in ("knots", "radar")
     ]
     event = partition.create(
-        event_spec(categories=(make_ticket_type("std"), *workshops), payment=PaymentTerms(at_door=True))
+        event_spec(ticket_types=(make_ticket_type("std"), *workshops), payment=PaymentTerms(at_door=True))
     )
     order = partition.registered(
         event, addons=((0, "knots"),), invoice=InvoiceWish("A-", "en", dummy_payload("cmd_1"))
     )
-    assert len(partition.submit(Move(order, seat=2, category="radar"), event).facts) == 1
+    assert len(partition.submit(Move(order, ticket_number=2, ticket_type="radar"), event).facts) == 1
     assert len(partition.registration(order).invoices) == {11: 3, 12: 1}[version]
 
 
@@ -52,7 +52,7 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
     lists = (CheckInList("day-1", text("Saturday"), ("std",)),)
     event = partition.create(
         event_spec(
-            categories=(make_ticket_type("std"), make_ticket_type("sun")), check_in_lists=lists
+            ticket_types=(make_ticket_type("std"), make_ticket_type("sun")), check_in_lists=lists
         ).with_days(days)
     )
     partition.submit(CancelDay("day-2", refund=False), event)
@@ -66,7 +66,7 @@ def test_ticket_type_may_use_seven_pools(version):
     """Rules version 11 allowed at most five pools per ticket type."""
     spec = event_spec(
         pools=tuple(PoolSpec(key, capacity=1) for key in "abcdefg"),
-        categories=(make_ticket_type("std", *"abcdefg"),),
+        ticket_types=(make_ticket_type("std", *"abcdefg"),),
     )
     assert (
         partition_with_rules(version).submit(CreateEvent(spec, "key")).decision.refusal
@@ -79,7 +79,7 @@ def test_capacity_of_a_cancelled_day_does_not_limit_sales(version):
     partition = partition_with_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     pools = PoolSpec("day-1", capacity=1), PoolSpec("day-2", capacity=2)
-    spec = event_spec(pools=pools, categories=(make_ticket_type("std", "day-1", "day-2"),), waitlist=None)
+    spec = event_spec(pools=pools, ticket_types=(make_ticket_type("std", "day-1", "day-2"),), waitlist=None)
     event = partition.create(spec.with_days(days))
     partition.submit(CancelDay("day-1", refund=False), event)
     assert sum(not partition.register(event).decision.refusal for _ in range(4)) == {11: 1, 12: 2}[version]

@@ -113,11 +113,11 @@ async def reserved_seats(walk):
 
 
 async def registrations(walk):
-    categories = [
+    ticket_types = [
         *EVENT["categories"],
         {"key": "lunch", "title": "Lunch", "addon_to": [], "price": OFFER["price"]},
     ]
-    event = await walk.platform.open_event(**AMPLE_CAPACITY, **TRANSFER_PAYMENT, categories=categories)
+    event = await walk.platform.open_event(**AMPLE_CAPACITY, **TRANSFER_PAYMENT, categories=ticket_types)
     created = await walk(
         "register", order_body(payment="transfer"), order_body("Bo"), public=True, event=event
     )
@@ -159,7 +159,7 @@ async def draws(walk):
 
 async def holders(walk):
     walk.params["event"] = await walk.platform.open_event(**TRANSFER_PAYMENT)
-    link = (await walk.register("Ed", seats=2, payment="at_door"))["link"]
+    link = (await walk.register("Ed", tickets=2, payment="at_door"))["link"]
     await walk("askForAddress", {"email": "edward@example.org"}, public=True, ref=link)
     mail_token = link_in(mails(walk.platform)[-1][1]).removeprefix("/a/")
     link = (await walk("confirmAddress", public=True, proof=mail_token))["link"]
@@ -267,7 +267,7 @@ async def bounces(walk):
     walk.params["event"] = event = await walk.platform.open_event()
     stored = await walk.platform.ledger.registration((await walk.register("Ada"))["registration"]["id"])
     kind = "registration.confirmed"
-    key_id = stored.box.key_id
+    key_id = stored.payload.key_id
     seq = await walk.platform.notices.position(0) + 1
     notice = Notice(
         id=NOTICE, organizer="acme", event=event, partition=0, seq=seq, kind=kind, registration=stored.id,
@@ -335,8 +335,8 @@ async def bank_statements(walk):
 
 async def bank_refunds(walk):
     await walk.platform.organizer.put("/v1/invoice-details", json=SELLER)
-    categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    walk.params["event"] = event = await walk.platform.open_event(**TRANSFER_PAYMENT, categories=categories)
+    ticket_types = [EVENT["categories"][0] | {"tax_percent": 19}]
+    walk.params["event"] = event = await walk.platform.open_event(**TRANSFER_PAYMENT, categories=ticket_types)
     created = (await walk.register("Ada", payment="transfer"))["registration"]
     await walk("writeInvoice", {"buyer": COMPANY})
     payment = (await walk("recordPayment", other={"amount_minor": 1}))["payment"]
@@ -443,8 +443,8 @@ async def documents_and_payouts(walk):
     account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
     assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
-    categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    walk.params["event"] = await platform.open_event(**shop.ONLINE_PAYMENT, categories=categories)
+    ticket_types = [EVENT["categories"][0] | {"tax_percent": 19}]
+    walk.params["event"] = await platform.open_event(**shop.ONLINE_PAYMENT, categories=ticket_types)
     for name in "Ada", "Bo":
         link = (await walk.register(name))["link"]
         path = f"/v1/registrations/{walk.params['ref']}"

@@ -83,14 +83,14 @@ class PartitionOwner:
         identity = command_id([str(self.partition), self.owner, str(self.envelope_count)])
         return Envelope(identity, ORGANIZER, event, body, actor, self.now_ms, fingerprint="f", **overrides)
 
-    def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
+    def register(self, event: str, person: str | None = None, *ticket_types: str) -> Envelope:
         """Return a `Register` command, for a new person unless one is named."""
         # `OpenEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(OpenEvent(), event)
         body = Register(
             person or f"person-{self.envelope_count}",
             dummy_payload(envelope.id),
-            categories or ("std",),
+            ticket_types or ("std",),
             form_version=1,
         )
         return replace(envelope, body=body)
@@ -104,10 +104,10 @@ class PartitionOwner:
         return event
 
     async def create_registration(
-        self, event: str, person: str | None = None, *categories: str
+        self, event: str, person: str | None = None, *ticket_types: str
     ) -> Registration:
         """Decide and commit a `Register` command, and return the registration."""
-        changes = await self.decide(self.register(event, person, *categories))
+        changes = await self.decide(self.register(event, person, *ticket_types))
         (registration,) = changes.registrations
         return registration
 

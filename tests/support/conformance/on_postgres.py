@@ -5,7 +5,6 @@ The schema is created once. Tables are emptied when a test, identified by its di
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +28,7 @@ from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sql.order_rows import SqlOrderRows
+from veltrix.domain.values import replace
 
 PLATFORM = "veltrix"
 VAULT = "veltrix_vault"

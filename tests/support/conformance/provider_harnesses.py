@@ -89,7 +89,7 @@ class BuiltInProviderHarness(ProviderHarness):
 
     @classmethod
     async def open(cls, _: Path) -> BuiltInProviderHarness:
-        return cls(Platform().service.foundation.stores.practice)
+        return cls(Platform().service.foundation.stores.test_provider)
 
     async def pay(self, payment: str) -> None:
         await self.adapter.end(payment, ProviderPaymentState.PAID)

@@ -3,11 +3,10 @@
 The fake's page size is set to 1, so that pagination requests are recorded too.
 """
 
-from dataclasses import replace
-
 from tests.payment_doubles import mollie
 from tests.support.conformance.payment_examples import REFUND_REQUEST, checkout_request, open_and_pay
 from tests.support.payments.account_checks import NOTICE_URL, make_check
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.accounts import StoredProviderAccount
 from veltrix.features.payments.online.check.steps import CheckRun
 

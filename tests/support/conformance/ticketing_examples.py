@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 from tests.support.conformance.adapters import LedgerAdapter
@@ -17,6 +16,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import EventSpec, PoolSpec, Waitlist
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.values import replace
 
 
 def conference(**changes: Any) -> EventSpec:
@@ -30,7 +30,7 @@ def conference(**changes: Any) -> EventSpec:
             PoolSpec("workshop", capacity=1),
             PoolSpec("dinner", capacity=2),
         ),
-        "categories": (
+        "ticket_types": (
             make_ticket_type("std"),
             make_ticket_type("workshop", "workshop", **addons),
             make_ticket_type("dinner", "dinner", **addons),
@@ -52,7 +52,7 @@ def register_command(
 ) -> Envelope:
     """Return a command that requests tickets, with add-ons for the first ticket."""
     envelope = owner.register(event, person, *["std"] * tickets)
-    chosen = tuple(ChosenAddOn(seat=0, category=key) for key in addons)
+    chosen = tuple(ChosenAddOn(ticket_number=0, ticket_type=key) for key in addons)
     envelope.body = replace(envelope.body, addons=chosen)  # type: ignore[arg-type]  # a Register
     return envelope
 

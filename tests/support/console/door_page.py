@@ -46,5 +46,5 @@ async def register_tickets(platform, event, *people, **overrides):
     codes = []
     for name in people:
         registration = (await platform.register(event, order_body(name, **overrides))).json()["registration"]
-        codes += [seat["ticket"] for seat in registration["seats"]]
+        codes += [ticket["ticket"] for ticket in registration["seats"]]
     return codes

@@ -35,11 +35,11 @@ def check_account(event, registration):
     assert {funds.pot for funds in account.funds}.isdisjoint({*EXTERNAL_POTS, Pot.UNASSIGNED})
     # Subtract from each charge the funds that pay for it. `seat` is the ticket's number.
     unpaid = Counter(
-        {(charge.seat, charge.order, charge.pot): charge.amount_minor for charge in account.charges}
+        {(charge.ticket_number, charge.order, charge.pot): charge.amount_minor for charge in account.charges}
     )
     for funds in account.funds:
         if funds.pot in (Pot.PRICE, Pot.FEE):
-            unpaid[funds.seat, funds.order, funds.pot] -= funds.amount_minor
+            unpaid[funds.ticket_number, funds.order, funds.pot] -= funds.amount_minor
     assert min(unpaid.values(), default=0) >= 0, "no charge is paid more than once"
     # The money set aside for refunds equals the refunds that are under way.
     sending = [refund for refund in account.refunds if refund.status is RefundStatus.SENDING]
@@ -50,7 +50,7 @@ def check_account(event, registration):
         )
     if registration.account is UNSET:
         derived = _full_account(
-            registration, lambda ticket: rates_of(event.spec.ticket_type(ticket.category))
+            registration, lambda ticket: rates_of(event.spec.ticket_type(ticket.ticket_type))
         )
         assert (account.charges, set(account.funds), account.payments, account.refunds) == (
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
@@ -87,17 +87,20 @@ class JournalSums:
         self.accounts[registration.id] = account
         sums = self.sums[registration.id]
         for charge in charges:
-            sums["charge", charge.order, charge.seat, charge.pot] += charge.amount_minor
+            sums["charge", charge.order, charge.ticket_number, charge.pot] += charge.amount_minor
         for entry in entries:
             assert entry.amount_minor > 0
-            for pot, seat, sign in ((entry.from_pot, entry.from_seat, -1), (entry.to_pot, entry.to_seat, 1)):
+            for pot, ticket_number, sign in (
+                (entry.from_pot, entry.from_ticket, -1),
+                (entry.to_pot, entry.to_ticket, 1),
+            ):
                 if pot is Pot.TRANSIT:
                     self.transit[entry.payment] += sign * entry.amount_minor
                 elif pot is not Pot.OUTSIDE:
-                    sums[entry.payment, entry.order, seat, pot] += sign * entry.amount_minor
+                    sums[entry.payment, entry.order, ticket_number, pot] += sign * entry.amount_minor
         expected = Counter()
         for charge in account.charges:
-            expected["charge", charge.order, charge.seat, charge.pot] += charge.amount_minor
+            expected["charge", charge.order, charge.ticket_number, charge.pot] += charge.amount_minor
         for funds in account.funds:
-            expected[funds.payment, funds.order, funds.seat, funds.pot] += funds.amount_minor
+            expected[funds.payment, funds.order, funds.ticket_number, funds.pot] += funds.amount_minor
         assert sums == expected

@@ -45,7 +45,7 @@ def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
             PoolSpec(key, size)
             for key, size in {"main": seats, "rust": places, "cook": places, "dinner": places}.items()
         ),
-        "categories": (
+        "ticket_types": (
             make_ticket_type("std", price_minor=30_000),
             make_ticket_type("student", price_minor=10_000),
             make_ticket_type("rust", "rust", price_minor=5_000, addon_to=(), group="morning"),
@@ -67,7 +67,7 @@ def registration_after(judgement: Judgement) -> Registration:
 def addons(registration: Registration) -> dict[str, AddOnStatus]:
     """Return the status of each add-on by its key."""
     return {
-        ticket.category: ticket.addon.status for ticket in registration.seats if ticket.addon is not UNSET
+        ticket.ticket_type: ticket.addon.status for ticket in registration.items if ticket.addon is not UNSET
     }
 
 
@@ -90,5 +90,5 @@ def submit_as_attendee(
 ) -> Judgement:
     """Decide a command that an attendee sends with their ticket's link."""
     return partition.submit(
-        body, registration.event, actor=Actor.REGISTRANT, holder=ticket.holder, seat=ticket.number
+        body, registration.event, actor=Actor.REGISTRANT, holder=ticket.holder, ticket_number=ticket.number
     )

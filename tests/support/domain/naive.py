@@ -31,7 +31,7 @@ SEAT_FREEING_FACTS = (  # facts that can free a seat or shorten the waitlist
     FactKind.EVENT_CHANGED,
     FactKind.EVENT_OPENED,
     FactKind.REGISTRATION_CANCELLED,
-    FactKind.REGISTRATION_SEAT_CANCELLED,
+    FactKind.REGISTRATION_TICKET_CANCELLED,
     FactKind.REGISTRATION_EXPIRED,
     FactKind.REGISTRATION_RELEASED,
     FactKind.REGISTRATION_MOVED,
@@ -45,7 +45,7 @@ class ModelItem:
     """A ticket or an add-on. An add-on has the `ticket_number` of the ticket that it belongs to."""
 
     number: int
-    category: str
+    ticket_type: str
     price: int
     active: bool = True
     holder: int = 1
@@ -103,19 +103,19 @@ class ModelEvent:
     registrations: list[ModelRegistration] = field(default_factory=list)
     reminded_ms: int = 0
 
-    def pool_demand(self, categories: list[str]) -> Counter[str]:
+    def pool_demand(self, ticket_types: list[str]) -> Counter[str]:
         """Count the seats that these ticket types take from each pool."""
         return Counter(
             pool
-            for key in categories
-            for ticket_type in self.spec.categories
+            for key in ticket_types
+            for ticket_type in self.spec.ticket_types
             if ticket_type.key == key
             for pool in ticket_type.pools
         )
 
     def needs(self, registration: ModelRegistration) -> Counter[str]:
         """Count the seats that a registration takes from each pool."""
-        return self.pool_demand([item.category for item in registration.capacity_items()])
+        return self.pool_demand([item.ticket_type for item in registration.capacity_items()])
 
     def taken(self, pool: str) -> int:
         """Count the held and confirmed seats of a pool."""
@@ -423,21 +423,21 @@ class ReferenceModel:
         if is_buyer:
             refusals |= window_refusals(spec, self.now) | code_refusals(event, body)
         refusals |= form_refusals(spec, body.form_version)
-        for key in body.categories:
+        for key in body.ticket_types:
             refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
-        if not 1 <= len(body.categories) <= spec.seats_per_registration:
+        if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
             refusals.add(Refusal.PARTY_TOO_LARGE)
-        refusals |= person_refusals(event, body.person, len(body.categories))
+        refusals |= person_refusals(event, body.person, len(body.ticket_types))
         if refusals:
             return refusals
-        needs = event.pool_demand(list(body.categories))
+        needs = event.pool_demand(list(body.ticket_types))
         number = 1 + max(
             (item.number for registration in event.registrations for item in registration.items), default=0
         )
-        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.categories}
-        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
+        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.ticket_types}
+        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.ticket_types)]
         registration = ModelRegistration(
-            new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
+            new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.payload.key_id
         )
         if event.has_room(needs) and not event.must_queue(needs):
             self._admit(event, registration)
@@ -539,49 +539,53 @@ class ReferenceModel:
         registration, refusals = find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
-        if registration.status is Status.CANCELLED and body.seat is None:
+        if registration.status is Status.CANCELLED and body.ticket_number is None:
             return []
-        cancelled = [item for item in registration.active_items() if body.seat in (None, item.number)]
+        cancelled = [
+            item for item in registration.active_items() if body.ticket_number in (None, item.number)
+        ]
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
         if not cancelled:
-            refusals.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_TICKET)
         if envelope.actor is Actor.REGISTRANT and any(item.checked_in_ms is not None for item in cancelled):
-            refusals.add(Refusal.SEAT_CHECKED_IN)
+            refusals.add(Refusal.TICKET_CHECKED_IN)
         if refusals:
             return refusals
         if len(cancelled) == len(registration.active_items()):
             registration.status, registration.deadline = Status.CANCELLED, None
             return record_change(registration, FactKind.REGISTRATION_CANCELLED)
         cancelled[0].active = False
-        return record_change(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
+        return record_change(registration, FactKind.REGISTRATION_TICKET_CANCELLED)
 
     def _move(self, event: ModelEvent, envelope: Envelope, body: commands.Move, *_: Any) -> FactsOrRefusals:
         registration, refusals = find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
         is_buyer = envelope.actor is Actor.REGISTRANT
-        item = next((item for item in registration.active_items() if item.number == body.seat), None)
+        item = next((item for item in registration.active_items() if item.number == body.ticket_number), None)
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
         if item is None:
-            refusals.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_TICKET)
         elif is_buyer and item.checked_in_ms is not None:
-            refusals.add(Refusal.SEAT_CHECKED_IN)
-        refusals |= ticket_type_refusals(event.spec, body.category, is_buyer, self.now)
-        if refusals or item is None or item.category == body.category:
+            refusals.add(Refusal.TICKET_CHECKED_IN)
+        refusals |= ticket_type_refusals(event.spec, body.ticket_type, is_buyer, self.now)
+        if refusals or item is None or item.ticket_type == body.ticket_type:
             return refusals or []
         if registration.status in SEATED:
             extra = Counter(
-                dict.fromkeys(event.pool_demand([body.category]) - event.pool_demand([item.category]), 1)
+                dict.fromkeys(
+                    event.pool_demand([body.ticket_type]) - event.pool_demand([item.ticket_type]), 1
+                )
             )
             if not event.has_room(extra) or (extra and event.must_queue(extra)):
                 return {Refusal.FULL}
-        item.category = body.category
+        item.ticket_type = body.ticket_type
         item.price = next(
             ticket_type.price_minor
-            for ticket_type in event.spec.categories
-            if ticket_type.key == body.category
+            for ticket_type in event.spec.ticket_types
+            if ticket_type.key == body.ticket_type
         )
         return record_change(registration, FactKind.REGISTRATION_MOVED)
 
@@ -591,22 +595,22 @@ class ReferenceModel:
         registration, refusals = find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
-        items = [item for item in registration.active_items() if body.seat in (None, item.number)]
+        items = [item for item in registration.active_items() if body.ticket_number in (None, item.number)]
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
         if not items:
-            refusals.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_TICKET)
         if any(item.checked_in_ms is not None for item in items):
-            refusals.add(Refusal.SEAT_CHECKED_IN)
-        if body.seat is None and body.person != registration.person:
+            refusals.add(Refusal.TICKET_CHECKED_IN)
+        if body.ticket_number is None and body.person != registration.person:
             refusals |= person_refusals(event, body.person, len(registration.active_items()))
         if refusals:
             return refusals
-        for item in registration.items if body.seat is None else items:
+        for item in registration.items if body.ticket_number is None else items:
             item.holder += 1
-            item.key_id = None if body.seat is None else body.box.key_id
-        if body.seat is None:
-            registration.person, registration.key_id = body.person, body.box.key_id
+            item.key_id = None if body.ticket_number is None else body.payload.key_id
+        if body.ticket_number is None:
+            registration.person, registration.key_id = body.person, body.payload.key_id
             registration.holder += 1
         return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
@@ -621,7 +625,7 @@ class ReferenceModel:
         refusals |= form_refusals(event.spec, body.form_version)
         if refusals:
             return refusals
-        registration.key_id = body.box.key_id
+        registration.key_id = body.payload.key_id
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
     def _remove_attendee(
@@ -632,7 +636,7 @@ class ReferenceModel:
             return {Refusal.UNKNOWN_REGISTRATION}
         if registration.version != envelope.version:
             return {Refusal.VERSION_CONFLICT}
-        registration.key_id = body.box.key_id
+        registration.key_id = body.payload.key_id
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
     def _attribute_key(
@@ -649,10 +653,10 @@ class ReferenceModel:
             (registration, item)
             for registration in event.registrations
             for item in registration.active_items()
-            if item.number == body.seat
+            if item.number == body.ticket_number
         ]
         if not matches:
-            return {Refusal.UNKNOWN_SEAT}
+            return {Refusal.UNKNOWN_TICKET}
         [(registration, item)] = matches
         refusals: set[Refusal] = set()
         if item.holder != body.holder:
@@ -668,7 +672,7 @@ class ReferenceModel:
         at_ms = self.now if body.scanned_at_ms is None else min(self.now, body.scanned_at_ms)
         item.checked_in_ms = None if body.undo else at_ms
         return record_change(
-            registration, FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
+            registration, FactKind.TICKET_CHECK_IN_UNDONE if body.undo else FactKind.TICKET_CHECKED_IN
         )
 
 
@@ -711,7 +715,7 @@ def code_refusals(event: ModelEvent, body: commands.Register) -> set[Refusal]:
     if code is None:
         return {Refusal.ACCESS_CODE_INVALID}
     refusals: set[Refusal] = set()
-    if code.categories and any(key not in code.categories for key in body.categories):
+    if code.ticket_types and any(key not in code.ticket_types for key in body.ticket_types):
         refusals.add(Refusal.ACCESS_CODE_INVALID)
     used = sum(
         registration.code == code.hash and registration.status in ACTIVE
@@ -728,25 +732,25 @@ def form_refusals(spec: EventSpec, version: int) -> set[Refusal]:
 
 
 def ticket_type_refusals(spec: EventSpec, key: str, is_buyer: bool, now: int) -> set[Refusal]:
-    matches = [ticket_type for ticket_type in spec.categories if ticket_type.key == key]
+    matches = [ticket_type for ticket_type in spec.ticket_types if ticket_type.key == key]
     if not matches:
-        return {Refusal.UNKNOWN_CATEGORY}
+        return {Refusal.UNKNOWN_TICKET_TYPE}
     window = matches[0].window
     if not is_buyer or window is None:
         return set()
     on_sale = (window.opens_ms or 0) <= now < (window.closes_ms or 10**15)
-    return set() if on_sale else {Refusal.CATEGORY_NOT_ON_SALE}
+    return set() if on_sale else {Refusal.TICKET_TYPE_NOT_ON_SALE}
 
 
-def person_refusals(event: ModelEvent, person: str, seats: int) -> set[Refusal]:
+def person_refusals(event: ModelEvent, person: str, tickets: int) -> set[Refusal]:
     """Return the per-person limits that `seats` more tickets would violate."""
     refusals: set[Refusal] = set()
     existing = event.of_person(person)
     if event.spec.one_per_email and existing:
         refusals.add(Refusal.ALREADY_REGISTERED)
-    limit = event.spec.seats_per_person
-    if limit is not None and seats + sum(len(registration.tickets()) for registration in existing) > limit:
-        refusals.add(Refusal.SEATS_PER_PERSON)
+    limit = event.spec.tickets_per_person
+    if limit is not None and tickets + sum(len(registration.tickets()) for registration in existing) > limit:
+        refusals.add(Refusal.TICKETS_PER_PERSON)
     return refusals
 
 

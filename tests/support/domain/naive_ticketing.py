@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from msgspec import UNSET
@@ -40,6 +40,7 @@ from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import RegistrationStatus as Status
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 ADDONS_PER_TICKET_MAX = 10
 
@@ -62,7 +63,7 @@ def waiters(event: ModelEvent) -> list[Waiter]:
             waiting.append(Waiter(registration, None, registration.arrival, event.needs(registration)))
         elif registration.status in SEATED:
             waiting += [
-                Waiter(registration, item, item.requested_offset, event.pool_demand([item.category]))
+                Waiter(registration, item, item.requested_offset, event.pool_demand([item.ticket_type]))
                 for item in registration.active_items()
                 if item.addon_status == "waiting"
             ]
@@ -110,12 +111,12 @@ def price_to_confirm(registration: ModelRegistration) -> int:
 
 def addons_of(registration: ModelRegistration, ticket: ModelItem) -> list[str]:
     """Return the keys of the add-ons that a ticket has or waits for."""
-    return [item.category for item in registration.active_items() if item.ticket_number == ticket.number]
+    return [item.ticket_type for item in registration.active_items() if item.ticket_number == ticket.number]
 
 
 def is_addon_forbidden(event: ModelEvent, ticket_type_key: str, others: list[str], key: str) -> bool:
     """Return whether the add-on `key` is forbidden for a ticket type that has the add-ons `others`."""
-    ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
+    ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.ticket_types}
     addon_type = ticket_types.get(key)
     # `addon_to` lists the ticket types that may have the add-on. Empty means all, and None "not an add-on".
     if (
@@ -140,18 +141,18 @@ def codes_of(event: ModelEvent) -> dict[str, AccessCode]:
 
 def covers(code: AccessCode, key: str) -> bool:
     """Return whether the code applies to the ticket type `key`."""
-    return not code.categories or key in code.categories
+    return not code.ticket_types or key in code.ticket_types
 
 
 def unlocks(code: AccessCode, key: str) -> bool:
     """Return whether the code grants access to the locked ticket type `key`."""
-    return key in code.categories or (not code.categories and code.locks)
+    return key in code.ticket_types or (not code.ticket_types and code.locks)
 
 
 def locked_ticket_types(event: ModelEvent) -> set[str]:
     """Return the keys of the ticket types that require an access code."""
-    all_keys = {ticket_type.key for ticket_type in event.spec.categories}
-    return {key for code in codes_of(event).values() if code.locks for key in (code.categories or all_keys)}
+    all_keys = {ticket_type.key for ticket_type in event.spec.ticket_types}
+    return {key for code in codes_of(event).values() if code.locks for key in (code.ticket_types or all_keys)}
 
 
 def use_count(event: ModelEvent, name: str) -> int:
@@ -303,10 +304,10 @@ class TicketingReferenceModel(ReferenceModel):
             if not item.active or item.held_until_ms is None:
                 if event is None or item.addon_status != "expired":
                     continue
-                needs = event.pool_demand([item.category])
+                needs = event.pool_demand([item.ticket_type])
                 ticket = next(other for other in registration.items if other.number == item.ticket_number)
                 if not ticket.active or is_addon_forbidden(
-                    event, ticket.category, addons_of(registration, ticket), item.category
+                    event, ticket.ticket_type, addons_of(registration, ticket), item.ticket_type
                 ):
                     continue
                 if not event.has_room(needs) or must_queue(event, needs):
@@ -318,15 +319,15 @@ class TicketingReferenceModel(ReferenceModel):
 
     def _code_refusals(self, event: ModelEvent, body: commands.Register, is_buyer: bool) -> set[Refusal]:
         codes = codes_of(event)
-        if not event.spec.codes_by_category or not codes:
+        if not event.spec.codes_by_ticket_type or not codes:
             return code_refusals(event, body) if is_buyer else set()
-        tickets = [{key} for key in body.categories]
+        tickets = [{key} for key in body.ticket_types]
         for addon in body.addons or ():
-            if addon.seat in range(len(tickets)):
-                tickets[addon.seat].add(addon.category)
+            if addon.ticket_number in range(len(tickets)):
+                tickets[addon.ticket_number].add(addon.ticket_type)
         locked_types = locked_ticket_types(event) if is_buyer else set()
         locked_choices = [type_keys & locked_types for type_keys in tickets if type_keys & locked_types]
-        if is_buyer and any(code.locks and not code.categories for code in codes.values()):
+        if is_buyer and any(code.locks and not code.ticket_types for code in codes.values()):
             locked_choices = tickets
         if body.access_code is None:
             return {Refusal.ACCESS_CODE_REQUIRED} if locked_choices else set()
@@ -345,19 +346,21 @@ class TicketingReferenceModel(ReferenceModel):
         return refusals
 
     def _choice_refusals(self, event: ModelEvent, body: commands.Register) -> set[Refusal]:
-        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
+        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.ticket_types}
         chosen: dict[int, list[str]] = {}
         has_invalid_addon = any(
-            key in ticket_types and ticket_types[key].addon_to is not None for key in body.categories
+            key in ticket_types and ticket_types[key].addon_to is not None for key in body.ticket_types
         )
         for addon in body.addons or ():
-            siblings = chosen.setdefault(addon.seat, [])
+            siblings = chosen.setdefault(addon.ticket_number, [])
             has_invalid_addon = (
                 has_invalid_addon
-                or addon.seat not in range(len(body.categories))
-                or is_addon_forbidden(event, body.categories[addon.seat], siblings, addon.category)
+                or addon.ticket_number not in range(len(body.ticket_types))
+                or is_addon_forbidden(
+                    event, body.ticket_types[addon.ticket_number], siblings, addon.ticket_type
+                )
             )
-            siblings.append(addon.category)
+            siblings.append(addon.ticket_type)
         refusals = {Refusal.ADDON_NOT_ALLOWED} if has_invalid_addon else set()
         terms = event.spec.payment
         if body.payment is not UNSET and (terms is None or not getattr(terms, body.payment.value)):
@@ -371,22 +374,22 @@ class TicketingReferenceModel(ReferenceModel):
         spec = event.spec
         refusals = self._sales_refusals(event, is_buyer) | self._code_refusals(event, body, is_buyer)
         refusals |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
-        for key in (*body.categories, *(addon.category for addon in body.addons or ())):
+        for key in (*body.ticket_types, *(addon.ticket_type for addon in body.addons or ())):
             refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
-        if not 1 <= len(body.categories) <= spec.seats_per_registration:
+        if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
             refusals.add(Refusal.PARTY_TOO_LARGE)
-        refusals |= person_refusals(event, body.person, len(body.categories))
+        refusals |= person_refusals(event, body.person, len(body.ticket_types))
         if refusals:
             return refusals
-        needs = event.pool_demand(list(body.categories))
-        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.categories}
+        needs = event.pool_demand(list(body.ticket_types))
+        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.ticket_types}
         number = self._next_number(event)
-        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
+        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.ticket_types)]
         for item, guest in zip(items, body.guests or (), strict=False):
             if guest is not None:
-                item.person, item.key_id = guest.person, guest.box.key_id
+                item.person, item.key_id = guest.person, guest.payload.key_id
         registration = ModelRegistration(
-            new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
+            new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.payload.key_id
         )
         registration.method = self._payment_method(event, body)
         if event.has_room(needs) and not must_queue(event, needs):
@@ -399,15 +402,15 @@ class TicketingReferenceModel(ReferenceModel):
         for index, addon in enumerate(body.addons or (), number + len(items)):
             item = ModelItem(
                 index,
-                addon.category,
-                prices[addon.category],
-                ticket_number=number + addon.seat,
+                addon.ticket_type,
+                prices[addon.ticket_type],
+                ticket_number=number + addon.ticket_number,
                 requested_offset=offset,
             )
-            item.addon_status = self._addon_status(event, registration, addon.category, registration)
+            item.addon_status = self._addon_status(event, registration, addon.ticket_type, registration)
             item.active = item.addon_status != "full"
             registration.items.append(item)
-        if spec.codes_by_category:
+        if spec.codes_by_ticket_type:
             self._use_code(event, registration)
         if registration.status is Status.WAITLISTED:
             registration.version = 1
@@ -463,16 +466,16 @@ class TicketingReferenceModel(ReferenceModel):
             [ticket, *(item for item in registration.active_items() if item.ticket_number == ticket.number)]
             for ticket in registration.tickets()
         ]
-        bundles = [bundle for bundle in bundles if any(covers(code, item.category) for item in bundle)]
+        bundles = [bundle for bundle in bundles if any(covers(code, item.ticket_type) for item in bundle)]
         locked_bundles = [
-            bundle for bundle in bundles if any(item.category in locked_types for item in bundle)
+            bundle for bundle in bundles if any(item.ticket_type in locked_types for item in bundle)
         ]
         bundles = locked_bundles + [bundle for bundle in bundles if bundle not in locked_bundles]
         remaining = len(bundles) if code.uses is None else code.uses - use_count(event, name)
         for bundle in bundles[:remaining]:
             bundle[0].code = name
             for item in bundle:
-                if covers(code, item.category) and code.discount is not None:
+                if covers(code, item.ticket_type) and code.discount is not None:
                     item.price = code.discount.applied(item.price)
 
     # -- changes to a registration ----------------------------------------------------------------
@@ -481,13 +484,15 @@ class TicketingReferenceModel(ReferenceModel):
         self, event: ModelEvent, envelope: Envelope, registration_id: str
     ) -> tuple[ModelRegistration | None, set[Refusal]]:
         """Like `find_for_change`, but also accept the link of a single ticket."""
-        if envelope.seat is None:
+        if envelope.ticket_number is None:
             return find_for_change(event, envelope, registration_id)
         registration, refusals = find_for_change(
             event, replace(envelope, actor=Actor.ORGANIZER, holder=None), registration_id
         )
         if registration is not None:
-            holders = [item.holder for item in registration.active_items() if item.number == envelope.seat]
+            holders = [
+                item.holder for item in registration.active_items() if item.number == envelope.ticket_number
+            ]
             if holders != [envelope.holder]:
                 refusals.add(Refusal.LINK_REPLACED)
         return registration, refusals
@@ -497,7 +502,7 @@ class TicketingReferenceModel(ReferenceModel):
     ) -> ModelItem | None:
         """Return the active item with this number, if the sender's link gives access to it."""
         for item in registration.active_items():
-            if item.number == number and envelope.seat in (None, number, item.ticket_number):
+            if item.number == number and envelope.ticket_number in (None, number, item.ticket_number):
                 return item
         return None
 
@@ -511,17 +516,17 @@ class TicketingReferenceModel(ReferenceModel):
         is_buyer = envelope.actor is Actor.REGISTRANT
         refusals = ticket_type_refusals(event.spec, key, is_buyer, self.now)
         if not refusals and is_buyer and not self.sells_after_the_end and self.now >= event.ends_ms():
-            return {Refusal.CATEGORY_NOT_ON_SALE}
-        is_locked = event.spec.codes_by_category and any(
-            key in other.categories and other.locks for other in codes_of(event).values()
+            return {Refusal.TICKET_TYPE_NOT_ON_SALE}
+        is_locked = event.spec.codes_by_ticket_type and any(
+            key in other.ticket_types and other.locks for other in codes_of(event).values()
         )
         if not refusals and is_buyer and is_locked and (code is None or not unlocks(code, key)):
-            return {Refusal.CATEGORY_NOT_ON_SALE}
+            return {Refusal.TICKET_TYPE_NOT_ON_SALE}
         return refusals
 
     def _price(self, event: ModelEvent, key: str, code: AccessCode | None) -> int:
         price = next(
-            ticket_type.price_minor for ticket_type in event.spec.categories if ticket_type.key == key
+            ticket_type.price_minor for ticket_type in event.spec.ticket_types if ticket_type.key == key
         )
         if code is None or code.discount is None or not covers(code, key):
             return price
@@ -537,30 +542,30 @@ class TicketingReferenceModel(ReferenceModel):
             return refusals
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
-        if envelope.seat is not None:
+        if envelope.ticket_number is not None:
             refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
-        ticket = next((item for item in registration.tickets() if item.number == body.seat), None)
+        ticket = next((item for item in registration.tickets() if item.number == body.ticket_number), None)
         if ticket is None:
-            return refusals | {Refusal.UNKNOWN_SEAT}
+            return refusals | {Refusal.UNKNOWN_TICKET}
         code = self._valid_code(event, ticket)
-        refusals |= self._offer_refusals(event, envelope, body.category, code)
-        if is_addon_forbidden(event, ticket.category, addons_of(registration, ticket), body.category):
+        refusals |= self._offer_refusals(event, envelope, body.ticket_type, code)
+        if is_addon_forbidden(event, ticket.ticket_type, addons_of(registration, ticket), body.ticket_type):
             refusals.add(Refusal.ADDON_NOT_ALLOWED)
         if refusals:
             return refusals
-        status = self._addon_status(event, registration, body.category, None)
+        status = self._addon_status(event, registration, body.ticket_type, None)
         if status == "full":
             return {Refusal.FULL}
         numbers = [
             item.number
             for item in registration.items
-            if item.ticket_number == ticket.number and item.category == body.category
+            if item.ticket_number == ticket.number and item.ticket_type == body.ticket_type
         ]
         number = min(numbers, default=self._next_number(event))
-        price = self._price(event, body.category, code)
+        price = self._price(event, body.ticket_type, code)
         item = ModelItem(
             number,
-            body.category,
+            body.ticket_type,
             price,
             ticket_number=ticket.number,
             requested_offset=offset,
@@ -578,10 +583,14 @@ class TicketingReferenceModel(ReferenceModel):
         registration, refusals = self._find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
-        if registration.status is Status.CANCELLED and body.seat is None:
+        if registration.status is Status.CANCELLED and body.ticket_number is None:
             return []
-        affected = registration.active_items() if body.seat is None and envelope.seat is None else []
-        item = self._find_item(registration, envelope, body.seat)
+        affected = (
+            registration.active_items()
+            if body.ticket_number is None and envelope.ticket_number is None
+            else []
+        )
+        item = self._find_item(registration, envelope, body.ticket_number)
         if item is not None:
             affected = [
                 item,
@@ -590,7 +599,7 @@ class TicketingReferenceModel(ReferenceModel):
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
         if not affected:
-            refusals.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_TICKET)
         if envelope.actor is Actor.REGISTRANT:
             confirmed = [
                 other
@@ -600,7 +609,7 @@ class TicketingReferenceModel(ReferenceModel):
             if registration.status is Status.CONFIRMED and confirmed and not event.spec.returning:
                 refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
             if any(other.checked_in_ms is not None for other in affected):
-                refusals.add(Refusal.SEAT_CHECKED_IN)
+                refusals.add(Refusal.TICKET_CHECKED_IN)
         if refusals:
             return refusals
         if all(ticket in affected for ticket in registration.tickets()):
@@ -608,7 +617,7 @@ class TicketingReferenceModel(ReferenceModel):
             return record_change(registration, FactKind.REGISTRATION_CANCELLED)
         for other in affected:
             other.active = False
-        return self._reprice(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
+        return self._reprice(registration, FactKind.REGISTRATION_TICKET_CANCELLED)
 
     def _move(
         self, event: ModelEvent, envelope: Envelope, body: commands.Move, offset: int, _: str
@@ -617,21 +626,21 @@ class TicketingReferenceModel(ReferenceModel):
         if registration is None or refusals:
             return refusals
         is_buyer = envelope.actor is Actor.REGISTRANT
-        key = body.category
-        item = next((item for item in registration.active_items() if item.number == body.seat), None)
+        key = body.ticket_type
+        item = next((item for item in registration.active_items() if item.number == body.ticket_number), None)
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
-        if envelope.seat is not None:
+        if envelope.ticket_number is not None:
             refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
         if item is None:
-            return refusals | {Refusal.UNKNOWN_SEAT}
+            return refusals | {Refusal.UNKNOWN_TICKET}
         if is_buyer and item.checked_in_ms is not None:
-            refusals.add(Refusal.SEAT_CHECKED_IN)
+            refusals.add(Refusal.TICKET_CHECKED_IN)
         number = item.number if item.ticket_number is None else item.ticket_number
         ticket = next(other for other in registration.items if other.number == number)
         code = self._valid_code(event, ticket)
         refusals |= self._offer_refusals(event, envelope, key, code)
-        if refusals or item.category == key:
+        if refusals or item.ticket_type == key:
             return refusals or []
         if self._cannot_move(event, registration, ticket, item, key):
             return {Refusal.ADDON_NOT_ALLOWED}
@@ -650,14 +659,16 @@ class TicketingReferenceModel(ReferenceModel):
                 and self._hold_end(event, registration, price_increase) is not None
             ):
                 return {Refusal.PAYMENT_REFUSED}
-            needs = Counter(dict.fromkeys(event.pool_demand([key]) - event.pool_demand([item.category]), 1))
+            needs = Counter(
+                dict.fromkeys(event.pool_demand([key]) - event.pool_demand([item.ticket_type]), 1)
+            )
             if not event.has_room(needs) or must_queue(event, needs):
                 return {Refusal.FULL}
             if item.ticket_number is not None and item.held_until_ms is None:
                 self._grant_addon(event, registration, item, price_increase)
         elif item.ticket_number is not None:
             item.requested_offset = offset
-        item.category, item.price = key, price
+        item.ticket_type, item.price = key, price
         return self._reprice(registration, FactKind.REGISTRATION_MOVED)
 
     def _cannot_move(
@@ -666,9 +677,9 @@ class TicketingReferenceModel(ReferenceModel):
         addons = addons_of(registration, ticket)
         if item is not ticket:
             return is_addon_forbidden(
-                event, ticket.category, [other for other in addons if other != item.category], key
+                event, ticket.ticket_type, [other for other in addons if other != item.ticket_type], key
             )
-        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
+        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.ticket_types}
         return ticket_types[key].addon_to is not None or any(
             is_addon_forbidden(event, key, [], addon) for addon in addons
         )
@@ -679,12 +690,14 @@ class TicketingReferenceModel(ReferenceModel):
         registration, refusals = self._find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
-        affected = registration.tickets() if body.seat is None and envelope.seat is None else []
-        item = self._find_item(registration, envelope, body.seat)
+        affected = (
+            registration.tickets() if body.ticket_number is None and envelope.ticket_number is None else []
+        )
+        item = self._find_item(registration, envelope, body.ticket_number)
         if item is not None and item.ticket_number is None:
             affected = [item]
         splits = (
-            body.seat is not None
+            body.ticket_number is not None
             and registration.status is Status.CONFIRMED
             and body.person != registration.person
         )
@@ -693,10 +706,10 @@ class TicketingReferenceModel(ReferenceModel):
         if envelope.actor is Actor.REGISTRANT and not event.spec.passing_on:
             refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
         if not affected:
-            refusals.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_TICKET)
         if any(other.checked_in_ms is not None for other in affected):
-            refusals.add(Refusal.SEAT_CHECKED_IN)
-        if body.person != registration.person and (splits or body.seat is None):
+            refusals.add(Refusal.TICKET_CHECKED_IN)
+        if body.person != registration.person and (splits or body.ticket_number is None):
             refusals |= person_refusals(event, body.person, len(affected))
         if refusals:
             return refusals
@@ -706,17 +719,17 @@ class TicketingReferenceModel(ReferenceModel):
                 registration,
                 affected[0],
                 ModelRegistration(
-                    new_id, offset, registration.status, body.person, [], None, body.box.key_id
+                    new_id, offset, registration.status, body.person, [], None, body.payload.key_id
                 ),
             )
         for other in affected:
-            if body.seat is not None:
-                other.key_id, other.person = body.box.key_id, body.person
+            if body.ticket_number is not None:
+                other.key_id, other.person = body.payload.key_id, body.person
                 other.holder += 1
             elif other.key_id is None:
                 other.holder += 1
-        if body.seat is None:
-            registration.person, registration.key_id = body.person, body.box.key_id
+        if body.ticket_number is None:
+            registration.person, registration.key_id = body.person, body.payload.key_id
             registration.holder += 1
         return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
@@ -755,7 +768,7 @@ class TicketingReferenceModel(ReferenceModel):
     def _change_answers(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *rest: Any
     ) -> FactsOrRefusals:
-        if envelope.seat is None:
+        if envelope.ticket_number is None:
             return super()._change_answers(event, envelope, body, *rest)
         registration, refusals = self._find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
@@ -766,8 +779,8 @@ class TicketingReferenceModel(ReferenceModel):
         if refusals:
             return refusals
         for item in registration.items:
-            if item.number == envelope.seat:
-                item.key_id = body.box.key_id
+            if item.number == envelope.ticket_number:
+                item.key_id = body.payload.key_id
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
     def _check_in(
@@ -777,13 +790,13 @@ class TicketingReferenceModel(ReferenceModel):
             item
             for registration in event.registrations
             for item in registration.items
-            if item.number == body.seat
+            if item.number == body.ticket_number
         ]
         if items and event.status is not EventStatus.CANCELLED:
             if items[0].transferred:
                 return {Refusal.TICKET_REPLACED}
             if items[0].ticket_number is not None:
-                return {Refusal.UNKNOWN_SEAT}
+                return {Refusal.UNKNOWN_TICKET}
         return super()._check_in(event, envelope, body, *rest)
 
     # -- holds and payments ----------------------------------------------------------------------
@@ -806,7 +819,7 @@ class TicketingReferenceModel(ReferenceModel):
             needs_no_payment and (holds is None or holds.registrant_may_confirm)
         ):
             return {Refusal.ORGANIZER_MUST_CONFIRM}
-        if envelope.seat is not None:
+        if envelope.ticket_number is not None:
             return {Refusal.ORGANIZER_MUST_CHANGE}
         registration.status = Status.CONFIRMED
         for item in registration.active_items():
@@ -820,7 +833,7 @@ class TicketingReferenceModel(ReferenceModel):
         self, event: ModelEvent, envelope: Envelope, body: commands.ReleaseHold, *rest: Any
     ) -> FactsOrRefusals:
         registration, refusals = self._find_for_change(event, envelope, body.registration)
-        if envelope.seat is None or registration is None or refusals:
+        if envelope.ticket_number is None or registration is None or refusals:
             return refusals or super()._release(event, envelope, body, *rest)
         return {Refusal.ORGANIZER_MUST_CHANGE if registration.status is Status.HELD else Refusal.NOT_HELD}
 
@@ -936,7 +949,7 @@ class TicketingReferenceModel(ReferenceModel):
     ) -> bool:
         """Return whether a late payment can still confirm an expired registration."""
         tickets = registration.tickets()
-        needs = event.pool_demand([item.category for item in tickets])
+        needs = event.pool_demand([item.ticket_type for item in tickets])
         uses = Counter(item.code for item in tickets)
         codes = codes_of(event)
         return (

@@ -6,7 +6,7 @@ advances it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from msgspec import UNSET, UnsetType
@@ -35,6 +35,7 @@ from veltrix.domain.orders.registration import (
     Registration,
 )
 from veltrix.domain.state import EventState, PartitionState
+from veltrix.domain.values import replace
 
 NOW_MS = 1_800_000_000_000
 ORGANIZER = "org_1"
@@ -60,7 +61,7 @@ def event_spec(capacity: int = 10, **changes: Any) -> EventSpec:
         starts_local="2027-05-01T10:00",
         ends_local="2027-05-01T18:00",
         pools=(PoolSpec("main", capacity),),
-        categories=(make_ticket_type("std"),),
+        ticket_types=(make_ticket_type("std"),),
     )
     return replace(spec, **changes)
 
@@ -101,7 +102,7 @@ class Partition:
         *,
         actor: Actor = Actor.ORGANIZER,
         holder: int | None = None,
-        seat: int | None = None,
+        ticket_number: int | None = None,
         key: str | None = None,
         organizer: str = ORGANIZER,
         fingerprint: str = "f",
@@ -110,7 +111,16 @@ class Partition:
         self.envelope_count += 1
         identity = command_id([organizer, event, key or f"key-{self.envelope_count}"])
         return Envelope(
-            identity, organizer, event, body, actor, self.now_ms, fingerprint, holder, version=None, seat=seat
+            identity,
+            organizer,
+            event,
+            body,
+            actor,
+            self.now_ms,
+            fingerprint,
+            holder,
+            version=None,
+            ticket_number=ticket_number,
         )
 
     def judge(self, envelope: Envelope) -> Judgement:
@@ -134,7 +144,7 @@ class Partition:
     def register(
         self,
         event: str,
-        *categories: str,
+        *ticket_types: str,
         person: str | None = None,
         form_version: int = 1,
         access_code: str | None = None,
@@ -149,7 +159,7 @@ class Partition:
         invitation: Invited | UnsetType = UNSET,
         origin: Origin | UnsetType = UNSET,
         verifiable: bool | UnsetType = UNSET,
-        spots: tuple[str | None, ...] | UnsetType = UNSET,
+        seats: tuple[str | None, ...] | UnsetType = UNSET,
         **options: Any,
     ) -> Judgement:
         """Request one ticket of each type, by default `std`, as a new person unless one is named.
@@ -160,12 +170,12 @@ class Partition:
         envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **options)
         person = person or f"person-{self.envelope_count}"
         payload = dummy_payload(envelope.id, form_version)
-        envelope.body = body = Register(person, payload, categories or ("std",), form_version, access_code)
+        envelope.body = body = Register(person, payload, ticket_types or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
         body.visit, body.invitation, body.origin, body.verifiable = visit, invitation, origin, verifiable
-        body.spots = spots
+        body.seats = seats
         if addons:
-            body.addons = tuple(ChosenAddOn(seat, key) for seat, key in addons)
+            body.addons = tuple(ChosenAddOn(ticket_number, key) for ticket_number, key in addons)
         if guests:
             guest_payloads = [
                 dummy_payload(f"{envelope.id}-{number}", form_version) for number in range(len(guests))
@@ -176,9 +186,9 @@ class Partition:
             )
         return self.judge(envelope)
 
-    def registered(self, event: str, *categories: str, **options: Any) -> str:
+    def registered(self, event: str, *ticket_types: str, **options: Any) -> str:
         """Register, and return the registration's id; it must not be refused."""
-        judgement = self.register(event, *categories, **options)
+        judgement = self.register(event, *ticket_types, **options)
         assert judgement.decision.refusal is None, judgement.decision.detail
         # The subject of an accepted `Register` command is the id of the new registration.
         return judgement.decision.subject

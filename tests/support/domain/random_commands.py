@@ -8,7 +8,7 @@ seeded or be Hypothesis's shrinkable one.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from random import Random
 from typing import Any
 
@@ -41,6 +41,7 @@ from veltrix.domain.events.event import (
     Window,
 )
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.values import replace
 
 POOLS_BY_TICKET_TYPE: dict[str, tuple[str, ...]] = {
     "std": ("main",),
@@ -55,24 +56,24 @@ ADDONS: dict[str, dict[str, Any]] = {
     "cook": {"pools": ("shop", "kitchen"), "addon_to": (), "group": "slot"},
     "dinner": {"pools": ("lounge",), "addon_to": ("std", "veg")},
 }
-CODES = (AccessCode("code-1", "one", uses=2), AccessCode("code-2", "two", categories=("std", "veg")))
+CODES = (AccessCode("code-1", "one", uses=2), AccessCode("code-2", "two", ticket_types=("std", "veg")))
 # With `locks=False`, a code's ticket types remain available to people without the code.
-CODES_BY_CATEGORY = (
+CODES_BY_TICKET_TYPE = (
     AccessCode(
-        "code-1", uses=3, categories=("vip", "rust"), discount=Discount(DiscountKind.PERCENT, value=5_000)
+        "code-1", uses=3, ticket_types=("vip", "rust"), discount=Discount(DiscountKind.PERCENT, value=5_000)
     ),
     AccessCode("code-2", uses=4, discount=Discount(DiscountKind.AMOUNT, value=150), locks=False),
     AccessCode(
         "code-3",
         valid=Window(opens_ms=None, closes_ms=NOW_MS + 60_000),
-        categories=("std", "dinner"),
+        ticket_types=("std", "dinner"),
         locks=False,
     ),
 )
 BATCH = CodeBatch(
     "press",
     count=2,
-    effect=AccessCode("", categories=("all",), discount=Discount(DiscountKind.PRICE, value=0)),
+    effect=AccessCode("", ticket_types=("all",), discount=Discount(DiscountKind.PRICE, value=0)),
 )
 CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "code-9")
 UNTIL_EVENT_END_S = 9_187_200  # from NOW_MS to the end of the generated events
@@ -106,7 +107,7 @@ def any_restriction(random: Random) -> dict[str, Any]:
             {},
             {"access_codes": CODES},
             {"one_per_email": True},
-            {"seats_per_person": random.randint(1, 6)},
+            {"tickets_per_person": random.randint(1, 6)},
             {"windows": (any_window(random),)},
             {"form": Form(version=2, min_version=2)},
         ]
@@ -117,11 +118,15 @@ def any_codes(random: Random) -> dict[str, Any]:
     """Return random access code settings: per ticket type, for the whole event, or none."""
     return random.choice(
         [
-            {"codes_by_category": True},
-            {"codes_by_category": True, "access_codes": CODES_BY_CATEGORY},
-            {"codes_by_category": True, "access_codes": CODES_BY_CATEGORY[1:], "code_batches": (BATCH,)},
-            {"codes_by_category": True, "access_codes": (AccessCode("code-1", uses=9),)},
-            {"codes_by_category": False, "access_codes": (), "code_batches": ()},
+            {"codes_by_ticket_type": True},
+            {"codes_by_ticket_type": True, "access_codes": CODES_BY_TICKET_TYPE},
+            {
+                "codes_by_ticket_type": True,
+                "access_codes": CODES_BY_TICKET_TYPE[1:],
+                "code_batches": (BATCH,),
+            },
+            {"codes_by_ticket_type": True, "access_codes": (AccessCode("code-1", uses=9),)},
+            {"codes_by_ticket_type": False, "access_codes": (), "code_batches": ()},
         ]
     )
 
@@ -150,7 +155,7 @@ def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
     return replace(
         spec,
         pools=(*spec.pools, PoolSpec("shop", random.randint(0, 4))),
-        categories=(*spec.categories, *addons),
+        ticket_types=(*spec.ticket_types, *addons),
         windows=(),
         passing_on=random.random() < 0.9,
         returning=random.random() < 0.9,
@@ -173,21 +178,21 @@ def with_approval(random: Random, spec: EventSpec) -> EventSpec:
     """Randomly require approval for the event, for one ticket type, or both."""
     key = random.choice(["veg", None])
     ticket_types = tuple(
-        replace(ticket_type, needs_approval=ticket_type.key == key) for ticket_type in spec.categories
+        replace(ticket_type, needs_approval=ticket_type.key == key) for ticket_type in spec.ticket_types
     )
-    return replace(spec, categories=ticket_types, needs_approval=random.random() < 0.2)
+    return replace(spec, ticket_types=ticket_types, needs_approval=random.random() < 0.2)
 
 
 def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
     """Let buyers choose the price of `std`, and sometimes require an access code for `vip`."""
     overrides = {
         "std": {"minimum_minor": random.choice([0, 50])},
-        "vip": {"needs_code": spec.codes_by_category and random.random() < 0.3},
+        "vip": {"needs_code": spec.codes_by_ticket_type and random.random() < 0.3},
     }
     return replace(
         spec,
-        categories=tuple(
-            replace(ticket_type, **overrides.get(ticket_type.key, {})) for ticket_type in spec.categories
+        ticket_types=tuple(
+            replace(ticket_type, **overrides.get(ticket_type.key, {})) for ticket_type in spec.ticket_types
         ),
     )
 
@@ -207,8 +212,8 @@ def _any_plain_spec(random: Random, slug: str) -> EventSpec:
         slug=slug,
         title=text(slug),
         pools=tuple(PoolSpec(key, random.randint(0, 9)) for key in POOLS),
-        categories=tuple(ticket_types),
-        seats_per_registration=random.randint(2, 4),
+        ticket_types=tuple(ticket_types),
+        tickets_per_registration=random.randint(2, 4),
         waitlist=any_waitlist(random),
         holds=any_holds(random),
         **settings,
@@ -287,12 +292,12 @@ def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
         return intent
     extra: dict[str, Any] = {}
     if intent.name == "register":
-        tickets = len(intent.arguments["categories"])
+        tickets = len(intent.arguments["ticket_types"])
         extra["code"] = random.choice([None, 0, 0, 1, 2, 3])
         extra["form"] = random.choice([intent.arguments["form"], 2, 2])
         extra["addons"] = tuple(
-            (seat, key)
-            for seat, ticket in enumerate(intent.arguments["categories"])
+            (ticket_index, key)
+            for ticket_index, ticket in enumerate(intent.arguments["ticket_types"])
             for key in random.choice([(), ("rust",), ("cook",), ("dinner", "rust")])
             if ticket in ("std", "veg") or key != "dinner" or random.random() < 0.1
         )
@@ -301,7 +306,7 @@ def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
         if rules >= CHOSEN_PRICES and random.random() < 0.3:
             extra["prices"] = tuple(
                 random.choice([50, 700]) if key == "std" or random.random() < 0.1 else None
-                for key in intent.arguments["categories"]
+                for key in intent.arguments["ticket_types"]
             )
     elif name in TICKET_LINK_INTENTS and random.random() < 0.2:
         extra["ticket"] = random.randrange(3)
@@ -310,7 +315,7 @@ def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
             [any_codes(random), any_payment(random), {"returning": True}, {"passing_on": True}]
         )
     elif name == "move":
-        extra["category"] = random.choice([*POOLS_BY_TICKET_TYPE, *ADDONS])
+        extra["ticket_type"] = random.choice([*POOLS_BY_TICKET_TYPE, *ADDONS])
     return replace(intent, arguments=intent.arguments | extra)
 
 
@@ -337,12 +342,12 @@ def _plain_intent(name: str, random: Random) -> Intent:
 def _register_arguments(random: Random, *, maybe_invalid: bool) -> dict[str, Any]:
     """Return arguments for `register`. With `maybe_invalid`, tickets and form version may be invalid."""
     known = [*POOLS_BY_TICKET_TYPE, "std", "std", "veg"]
-    categories = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
+    ticket_types = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
     if maybe_invalid:
-        categories = random.choices([*POOLS_BY_TICKET_TYPE, "none"], k=random.randint(0, 6))
+        ticket_types = random.choices([*POOLS_BY_TICKET_TYPE, "none"], k=random.randint(0, 6))
     return {
         "who": random.randrange(PERSON_COUNT),
-        "categories": categories,
+        "ticket_types": ticket_types,
         "code": random.choice(["code-1", "code-2", "code-2", "code-9", None]),
         "form": random.randint(0, 4) if maybe_invalid else random.choice([2, 2, 2, 2, 1]),
         "by": _any_actor(random),
@@ -390,7 +395,7 @@ EVENT_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
                 {"holds": any_holds(random)},
                 {"access_codes": random.choice([(), CODES])},
                 {"one_per_email": random.random() < 0.5},
-                {"seats_per_person": random.choice([None, random.randint(1, 6)])},
+                {"tickets_per_person": random.choice([None, random.randint(1, 6)])},
                 {"reminders": random.choice([None, (), (1,), (26, 24), (2, 23, 25)])},
                 {"starts_local": random.choice(["2027-05-01T10:00", "2027-05-01T11:30"])},
             ]
@@ -412,16 +417,16 @@ OTHER_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
         "older": int(random.random() < 0.1),
         "ahead_s": random.choice([0, 20, 60, 600]),
     },
-    "cancel": lambda random: {**_target_arguments(random), "seat": _any_ticket_index(random)},
+    "cancel": lambda random: {**_target_arguments(random), "ticket_index": _any_ticket_index(random)},
     "move": lambda random: {
         **_target_arguments(random),
-        "seat": random.choice([0, 0, 1, 2]),
-        "category": random.choice([*POOLS_BY_TICKET_TYPE, *POOLS_BY_TICKET_TYPE, "none"]),
+        "ticket_index": random.choice([0, 0, 1, 2]),
+        "ticket_type": random.choice([*POOLS_BY_TICKET_TYPE, *POOLS_BY_TICKET_TYPE, "none"]),
     },
     "choose": lambda random: {
         **_target_arguments(random),
-        "seat": random.choice([0, 0, 0, 0, 0, 1]),
-        "category": random.choice([*ADDONS, *ADDONS, *ADDONS, "std", "none"]),
+        "ticket_index": random.choice([0, 0, 0, 0, 0, 1]),
+        "ticket_type": random.choice([*ADDONS, *ADDONS, *ADDONS, "std", "none"]),
     },
     "pay": lambda random: {
         "which": random.randrange(40),
@@ -431,7 +436,7 @@ OTHER_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
     "transfer": lambda random: {
         **_target_arguments(random),
         "who": random.randrange(PERSON_COUNT),
-        "seat": _any_ticket_index(random),
+        "ticket_index": _any_ticket_index(random),
     },
     "answer": lambda random: {**_target_arguments(random), "form": random.choice([2, 2, 1, 3])},
     "take_out": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.2)},
@@ -442,7 +447,7 @@ OTHER_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
     },
     "check_in": lambda random: {
         "which": random.randrange(40),
-        "seat": random.randrange(3),
+        "ticket_index": random.randrange(3),
         "stale": int(random.random() < 0.1),
         "undo": random.random() < 0.2,
         "ago_s": random.choice([None, 0, 5]),
@@ -473,15 +478,15 @@ class CommandGenerator:
         if envelope is None or ticket is None or envelope.actor is not Actor.REGISTRANT:
             return envelope
         registration = self.partition.registration(getattr(envelope.body, "registration", ""))
-        tickets = [ticket for ticket in registration.seats if ticket.addon is UNSET]
+        tickets = [ticket for ticket in registration.items if ticket.addon is UNSET]
         linked_ticket = tickets[ticket % len(tickets)]
-        return replace(envelope, seat=linked_ticket.number, holder=linked_ticket.holder)
+        return replace(envelope, ticket_number=linked_ticket.number, holder=linked_ticket.holder)
 
     def register(
         self,
         event: int,
         who: int,
-        categories: list[str],
+        ticket_types: list[str],
         code: str | int | None,
         form: int,
         by: Actor,
@@ -498,10 +503,10 @@ class CommandGenerator:
             names = [*(known.hash for known in spec.access_codes), *batch_codes]
             code = names[code % len(names)] if names else None
         body = commands.Register(
-            f"person-{who}", payload, tuple(categories), form, code, payment=payment, prices=prices
+            f"person-{who}", payload, tuple(ticket_types), form, code, payment=payment, prices=prices
         )
         if addons:
-            body.addons = tuple(commands.ChosenAddOn(seat, key) for seat, key in addons)
+            body.addons = tuple(commands.ChosenAddOn(ticket_index, key) for ticket_index, key in addons)
         if any(guest is not None for guest in guests):
             body.guests = tuple(
                 None
@@ -511,14 +516,16 @@ class CommandGenerator:
             )
         return replace(envelope, body=body)
 
-    def choose(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
+    def choose(
+        self, which: int, ticket_index: int, ticket_type: str, by: Actor, stale: int
+    ) -> Envelope | None:
         """Request an add-on for a ticket."""
         return self._registration_command(
             which,
             by,
             stale,
             lambda registration: commands.ChooseAddOn(
-                registration.id, _ticket_number(registration, seat) or 0, category
+                registration.id, _ticket_number(registration, ticket_index) or 0, ticket_type
             ),
             _is_active,
         )
@@ -597,27 +604,29 @@ class CommandGenerator:
             _has_hold,
         )
 
-    def cancel(self, which: int, seat: int | None, by: Actor, stale: int) -> Envelope | None:
+    def cancel(self, which: int, ticket_index: int | None, by: Actor, stale: int) -> Envelope | None:
         """Cancel a registration or one of its tickets."""
         return self._registration_command(
             which,
             by,
             stale,
-            lambda registration: commands.Cancel(registration.id, _ticket_number(registration, seat)),
+            lambda registration: commands.Cancel(registration.id, _ticket_number(registration, ticket_index)),
         )
 
-    def move(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
+    def move(self, which: int, ticket_index: int, ticket_type: str, by: Actor, stale: int) -> Envelope | None:
         """Change a ticket's type."""
         return self._registration_command(
             which,
             by,
             stale,
             lambda registration: commands.Move(
-                registration.id, _ticket_number(registration, seat) or 0, category
+                registration.id, _ticket_number(registration, ticket_index) or 0, ticket_type
             ),
         )
 
-    def transfer(self, which: int, seat: int | None, who: int, by: Actor, stale: int) -> Envelope | None:
+    def transfer(
+        self, which: int, ticket_index: int | None, who: int, by: Actor, stale: int
+    ) -> Envelope | None:
         """Transfer a registration or one of its tickets to another person."""
         envelope = self._registration_command(
             which, by, stale, lambda registration: commands.ReleaseHold(registration.id)
@@ -629,7 +638,7 @@ class CommandGenerator:
         return replace(
             envelope,
             body=commands.Transfer(
-                registration.id, f"person-{who}", payload, _ticket_number(registration, seat)
+                registration.id, f"person-{who}", payload, _ticket_number(registration, ticket_index)
             ),
         )
 
@@ -646,11 +655,13 @@ class CommandGenerator:
             envelope, body=commands.ChangeAnswers(registration.id, registration.person, payload, form)
         )
 
-    def check_in(self, which: int, seat: int, stale: int, undo: bool, ago_s: int | None) -> Envelope | None:
+    def check_in(
+        self, which: int, ticket_index: int, stale: int, undo: bool, ago_s: int | None
+    ) -> Envelope | None:
         if not self._registrations():
             return None
         registration = self._registration(which)
-        ticket = registration.seats[seat % len(registration.seats)]
+        ticket = registration.items[ticket_index % len(registration.items)]
         scanned_ms = None if ago_s is None else self.partition.now_ms - ago_s * 1000
         body = commands.CheckIn(ticket.number, ticket.holder - stale, f"scan-{which}", scanned_ms, undo)
         return self.partition.envelope(body, registration.event)
@@ -676,7 +687,7 @@ class CommandGenerator:
         if not self._registrations():
             return None
         registration = self._registration(which)
-        key_id = registration.box.key_id if in_use else "key_before"
+        key_id = registration.payload.key_id if in_use else "key_before"
         body = commands.AttributeKey("person-1", key_id, registration.id, whole)
         return self.partition.envelope(body, registration.event, actor=Actor.SYSTEM)
 
@@ -691,7 +702,7 @@ class CommandGenerator:
         pools = tuple(PoolSpec(pool.key, size) for pool, size in zip(current.spec.pools, sizes, strict=False))
         spec = replace(current.spec, pools=pools)
         if lost_pool:
-            spec = replace(spec, pools=pools[:2], categories=spec.categories[:2])
+            spec = replace(spec, pools=pools[:2], ticket_types=spec.ticket_types[:2])
         return self._event_command(event, commands.ChangeEvent(spec, current.version - version_off))
 
     def reform(self, event: int, changes: dict[str, Any]) -> Envelope:
@@ -784,5 +795,5 @@ def _ticket_number(registration: Registration, index: int | None) -> int | None:
     """Return the ticket number at an index. One index past the end gives a foreign number."""
     if index is None:
         return None
-    numbers = [ticket.number for ticket in registration.seats]
+    numbers = [ticket.number for ticket in registration.items]
     return (*numbers, numbers[-1] + 1)[index % (len(numbers) + 1)]

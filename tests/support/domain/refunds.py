@@ -22,9 +22,9 @@ def paid_conference(partition, **changes):
     return partition.create(conference(**{"payment": terms, "refund_steps": REFUND_STEPS} | changes))
 
 
-def buy_online(partition, event, *categories, **options):
+def buy_online(partition, event, *ticket_types, **options):
     """Register, pay in full online, and return the registration."""
-    held = registration_after(partition.register(event, *(categories or ("std",)), **options))
+    held = registration_after(partition.register(event, *(ticket_types or ("std",)), **options))
     return record_online_payment(partition, held, held.total_minor())
 
 

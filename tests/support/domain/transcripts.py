@@ -23,7 +23,6 @@ its outcome. `pytest --regenerate` rewrites the outcomes. The commands are:
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -31,10 +30,19 @@ from tests.support.domain.partition import NOW_MS, Partition, dummy_payload, eve
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.decider import Judgement
-from veltrix.domain.events.event import AccessCode, EventSpec, Holds, PoolSpec, Waitlist, WaitlistMode
+from veltrix.domain.events.event import (
+    SETTINGS,
+    AccessCode,
+    EventSpec,
+    Holds,
+    PoolSpec,
+    Waitlist,
+    WaitlistMode,
+)
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.values import replace
 
 SEPARATOR = "----"
 SWITCHES = {"one_per_email"}
@@ -73,7 +81,9 @@ class TranscriptRunner:
             self.partition.advance_time(float(arguments[0]) if arguments else float(settings["day"]) * 86_400)
             return [f"it is {self._format_elapsed(self.partition.now_ms)}"]
         if verb == "event":
-            self.event = self.partition.create(_apply_settings(event_spec(pools=(), categories=()), settings))
+            self.event = self.partition.create(
+                _apply_settings(event_spec(pools=(), ticket_types=()), settings)
+            )
             return self._describe_pools()
         if verb == "again":
             envelope, _ = self.partition.log[-1]
@@ -85,10 +95,10 @@ class TranscriptRunner:
             judgement = self._submit(verb, arguments, settings)
         return [*self._describe_decision(judgement), *self._describe_pools()]
 
-    def _register(self, person: str, categories: list[str], settings: dict[str, str]) -> Judgement:
+    def _register(self, person: str, ticket_types: list[str], settings: dict[str, str]) -> Judgement:
         judgement = self.partition.register(
             self.event,
-            *categories,
+            *ticket_types,
             person=person,
             actor=Actor(settings.get("by", "registrant")),
             access_code=settings.get("code"),
@@ -139,24 +149,30 @@ class TranscriptRunner:
         if verb == "erase":
             return commands.ErasePerson(name)
         assert registration is not None, f"nobody is called {name!r}"
-        seat = int(settings["seat"]) if "seat" in settings else None
+        ticket_number = int(settings["seat"]) if "seat" in settings else None
         payload = dummy_payload("cmd_" + "0" * 32)
         if verb in ("check-in", "undo"):
-            assert seat is not None
-            holder = next((ticket.holder for ticket in registration.seats if ticket.number == seat), 1)
+            assert ticket_number is not None
+            holder = next(
+                (ticket.holder for ticket in registration.items if ticket.number == ticket_number), 1
+            )
             return commands.CheckIn(
-                seat, int(settings.get("ticket", holder)), "scan", scanned_at_ms=None, undo=verb == "undo"
+                ticket_number,
+                int(settings.get("ticket", holder)),
+                "scan",
+                scanned_at_ms=None,
+                undo=verb == "undo",
             )
         bodies: dict[str, Command] = {
             "confirm": commands.ConfirmHold(registration.id, settings.get("ref")),
             "release": commands.ReleaseHold(registration.id),
-            "cancel": commands.Cancel(registration.id, seat),
+            "cancel": commands.Cancel(registration.id, ticket_number),
             "extend": commands.ExtendHold(registration.id, int(settings.get("s", 60))),
             "expire": commands.ExpireHold(
                 registration.id, int(settings.get("hold", registration.hold_number))
             ),
-            "move": commands.Move(registration.id, seat or 0, settings.get("to", "")),
-            "transfer": commands.Transfer(registration.id, settings.get("to", ""), payload, seat),
+            "move": commands.Move(registration.id, ticket_number or 0, settings.get("to", "")),
+            "transfer": commands.Transfer(registration.id, settings.get("to", ""), payload, ticket_number),
         }
         return bodies[verb]
 
@@ -175,7 +191,7 @@ class TranscriptRunner:
 
     def _describe_fact(self, fact: Fact) -> str:
         line = str(fact.kind)
-        if fact.registration is not None and fact.registration.seats:
+        if fact.registration is not None and fact.registration.items:
             if fact.registration.id not in self.registrations.values():
                 self.registrations[fact.registration.person] = fact.registration.id
             line += f" {self._describe_registration(fact.registration)}"
@@ -199,9 +215,9 @@ class TranscriptRunner:
 
     def _describe_registration(self, registration: Registration) -> str:
         ticket_labels = []
-        for ticket in registration.seats:
+        for ticket in registration.items:
             price = f"{ticket.price_minor / 100:.2f} {ticket.currency}"
-            label = f"{ticket.number} {ticket.category} {price}"
+            label = f"{ticket.number} {ticket.ticket_type} {price}"
             if ticket.holder > 1:
                 label += f" (holder {ticket.holder})"
             if ticket.checked_in_ms is not None:
@@ -242,7 +258,7 @@ def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
     """
     changes: dict[str, Any] = {}
     pools = {pool.key: pool for pool in spec.pools}
-    ticket_types = {item.key: item for item in spec.categories}
+    ticket_types = {item.key: item for item in spec.ticket_types}
     for key, value in settings.items():
         if key == "waitlist":
             mode, _, size = value.partition(":")
@@ -260,7 +276,7 @@ def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
         elif key == "reminders":
             changes[key] = tuple(int(item) for item in value.split(",") if item)
         elif key in ("seats_per_person", "seats_per_registration"):
-            changes[key] = int(value)
+            changes[SETTINGS[key].attribute] = int(value)
         elif value.isdecimal():
             pools[key] = PoolSpec(key, int(value))
         else:
@@ -269,4 +285,4 @@ def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
             ticket_types[key] = make_ticket_type(key, *pool_keys.split("+"), price_minor=minor)
     if not ticket_types:
         ticket_types["std"] = make_ticket_type("std", *list(pools)[:1])
-    return replace(spec, pools=tuple(pools.values()), categories=tuple(ticket_types.values()), **changes)
+    return replace(spec, pools=tuple(pools.values()), ticket_types=tuple(ticket_types.values()), **changes)

@@ -247,11 +247,11 @@ class SkewedClockPlatform(ServerProcess):
         return super().environment() | wrong_clock(self.offset)
 
 
-def person(number: int, seats: int = 1) -> dict[str, Any]:
+def person(number: int, tickets: int = 1) -> dict[str, Any]:
     """Return the body of a registration request for a numbered sample person."""
     return {
         "contact": {"name": f"Person {number}", "email": f"person{number}@example.org", "locale": "en"},
-        "seats": [{"category": "std"}] * seats,
+        "seats": [{"category": "std"}] * tickets,
     }
 
 

@@ -25,7 +25,7 @@ from veltrix.ops.setup.cluster_files.topology import Kind, Node
 from veltrix.ports.errors import PortError
 
 _POLL_S = 0.1
-_NO_SUCH_CARD = "02:00:00:00:00:01"
+_NO_SUCH_PASS = "02:00:00:00:00:01"
 
 
 class Testbed:
@@ -67,7 +67,7 @@ class Testbed:
     def drop_packets(self, sender: Node, receiver: Node) -> None:
         """Lose packets between two hosts, without an error for the sender. Clients still reach both."""
         entry = f"{receiver.address} dev eth0"
-        self._ip(sender, f"neighbour replace {entry} lladdr {_NO_SUCH_CARD} nud permanent")
+        self._ip(sender, f"neighbour replace {entry} lladdr {_NO_SUCH_PASS} nud permanent")
         self.repairs.append(lambda: self._ip(sender, f"neighbour delete {entry}"))
 
     def hide_etcd(self, server: Node) -> None:

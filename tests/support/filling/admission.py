@@ -93,10 +93,10 @@ async def _course(platform: RemotePlatform) -> None:
 
 async def _reserved_seats(platform: RemotePlatform) -> None:
     """Create an event with a seating plan, and move a ticket to another seat."""
-    categories = [{"key": "seat", "title": "Plain seat", "pools": ["seats"]}]
+    ticket_types = [{"key": "seat", "title": "Plain seat", "pools": ["seats"]}]
     # The section "Stalls" has rows A to C, each with eight seats and an aisle in the middle.
     fields = {"hall": "= Stalls\nA-C: 1-4 _ 5-8", "choose_spots": True}
-    event = await platform.create_event("acme", "theatre", categories=categories, **fields)
+    event = await platform.create_event("acme", "theatre", categories=ticket_types, **fields)
     body = {"contact": {"name": "Rita Row", "email": "rita@example.org"}, "seats": [{"category": "seat"}]}
     created = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
     await platform.post_action(
@@ -108,14 +108,14 @@ async def _reserved_seats(platform: RemotePlatform) -> None:
 
 async def _time_slots(platform: RemotePlatform) -> None:
     """Create an event with timed entry and a tour, and cancel one of the tour's slots."""
-    categories = [{"key": "seat", "title": "Plain seat"}, {"key": "tour", "title": "Tour", "addon_to": []}]
+    ticket_types = [{"key": "seat", "title": "Plain seat"}, {"key": "tour", "title": "Tour", "addon_to": []}]
     programme = [
         programme_item("entry", "10:00", "seat", capacity=3),
         programme_item("tour", "11:00", place="Gate"),
     ]
-    event = await platform.create_event("acme", "museum", categories=categories, programme=programme)
-    seat = {"category": "seat", "slot": "entry/1", "timed_addons": [{"category": "tour", "slot": "tour/1"}]}
-    body = {"contact": {"name": "Tim Timed", "email": "tim@example.org"}, "seats": [seat]}
+    event = await platform.create_event("acme", "museum", categories=ticket_types, programme=programme)
+    ticket = {"category": "seat", "slot": "entry/1", "timed_addons": [{"category": "tour", "slot": "tour/1"}]}
+    body = {"contact": {"name": "Tim Timed", "email": "tim@example.org"}, "seats": [ticket]}
     created = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
     await platform.api("acme", "POST", f"/v1/events/{event}/slots/cancel", {"slots": ["tour/3"]})
     platform.record_example("acme", event=event)

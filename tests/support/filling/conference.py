@@ -328,8 +328,10 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
 
 async def _bank_problems(platform: RemotePlatform) -> None:
     """Create a refund that the bank returned, and an unmatched payment that the organizer dismissed."""
-    categories = [{"key": "seat", "title": "Plain seat", "price": _euros(2500)}]
-    event = await platform.create_event("acme", "bank", categories=categories, payment={"transfer": TRANSFER})
+    ticket_types = [{"key": "seat", "title": "Plain seat", "price": _euros(2500)}]
+    event = await platform.create_event(
+        "acme", "bank", categories=ticket_types, payment={"transfer": TRANSFER}
+    )
     buyer = await platform.register_guest(event, "Rolf Returned", payment="transfer")
     day = datetime.now(UTC).date()
     rows = [
@@ -383,8 +385,8 @@ async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], do
     """Offer, transfer and upgrade tickets, add notes, and erase a person."""
     ticket_selections = [{"seat": item["seats"][0]["number"]} for item in (ben, dora)]
     offers = [
-        (await platform.post_action(item["link"], "offers", seat))["offer"]
-        for item, seat in zip((ben, dora), ticket_selections, strict=True)
+        (await platform.post_action(item["link"], "offers", ticket))["offer"]
+        for item, ticket in zip((ben, dora), ticket_selections, strict=True)
     ]
     nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ORDER_ANSWERS}
     await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
@@ -409,10 +411,10 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
     """Record check-ins through the API and from offline phones, a walk-in, and an undone check-in."""
     base = f"/v1/events/{event}"
     rows = await platform.api("acme", "GET", f"{base}/export?by=seat&format=ndjson&status=confirmed")
-    seats = [
+    items = [
         row for row in map(json.loads, rows.splitlines()) if row["category"] in ("early", "regular", "vip")
     ]
-    first, second, third = [row["ticket"] for row in seats if row.get("ticket")][:3]
+    first, second, third = [row["ticket"] for row in items if row.get("ticket")][:3]
     platform.record_example("checker", event=event, ticket=first)
     scans = [
         {"ticket": first},
@@ -428,10 +430,10 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
     await platform.api("door", "POST", f"{base}/walk-ins", walk_in)
     link = (await platform.api("acme", "POST", f"{base}/doors", {"label": "North gate"}))["url"]
     await platform.api("acme", "POST", f"{base}/doors", {"label": "Workshop only", "lists": ["rust"]})
-    seat = guest["seats"][0]["number"]
+    ticket = guest["seats"][0]["number"]
     tickets = (await platform.api("door", "GET", f"{base}/check-ins"))["tickets"]
-    holder = next(item["holder"] for item in tickets if item["seat"] == seat)
-    scan = {"seat": seat, "holder": holder, "registration": guest["id"], "offline": True}
+    holder = next(item["holder"] for item in tickets if item["seat"] == ticket)
+    scan = {"seat": ticket, "holder": holder, "registration": guest["id"], "offline": True}
     for name, expected_result in {"Tom": "in", "Tina": "used", "Tim": ""}.items():
         phone = platform.browser()
         await phone.open(link[link.index("/door/") :])

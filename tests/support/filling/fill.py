@@ -148,7 +148,8 @@ async def _gala(platform: RemotePlatform) -> str:
     )
     ticket_counts = {"Gina Gala": 1, "Hugo Gala": 2, "Ida Waits": 1, "Jan Waits": 2, "Kim Waits": 1}
     people = [
-        await platform.register_guest(gala, name, *["seat"] * seats) for name, seats in ticket_counts.items()
+        await platform.register_guest(gala, name, *["seat"] * ticket_count)
+        for name, ticket_count in ticket_counts.items()
     ]
     for number in (0, 4):
         await platform.post_action(people[number]["link"], "cancel")

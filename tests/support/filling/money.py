@@ -76,8 +76,8 @@ class Merchant:
         """Create payments, refunds and disputes, then export the invoices of the advance sale's month."""
         await self._sell_with_test_key()
         await self._api("POST", "/v1/payment-account/check")
-        seat = {"seat": self._early_buyer["seats"][1]["number"]}
-        await self._platform.post_action(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
+        ticket = {"seat": self._early_buyer["seats"][1]["number"]}
+        await self._platform.post_action(self._early_buyer["id"], "cancel", ticket, who=MERCHANT)
         await self._platform.post_action(self._early_buyer["id"], "money-returns", who=MERCHANT)
         await self._refund_online()
         await self._dispute_payments()
@@ -281,15 +281,15 @@ class Merchant:
 
     async def _invoice_addition(self) -> None:
         """Correct the VAT of a paid invoice, change it for later sales, and invoice an added workshop."""
-        (seat,) = PAID_EVENT["categories"]
-        workshop = seat | {"key": "workshop", "title": "Workshop", "addon_to": []}
+        (ticket,) = PAID_EVENT["categories"]
+        workshop = ticket | {"key": "workshop", "title": "Workshop", "addon_to": []}
         fields = PAID_EVENT | {
-            "categories": [seat | {"tax_percent": 7}, workshop],
+            "categories": [ticket | {"tax_percent": 7}, workshop],
             "programme": [programme_item("knots", "10:00", "workshop")],
         }
         event = await self._platform.create_event(MERCHANT, "seminar", separate_invoices=True, **fields)
         buyer, _ = await self._buy_online(event, "Sepp Separate", invoice=COMPANY)
-        await self._api("PATCH", f"/v1/events/{event}", {"categories": [seat, workshop]})
+        await self._api("PATCH", f"/v1/events/{event}", {"categories": [ticket, workshop]})
 
         async def is_corrected() -> bool:
             return len((await self._api("GET", f"/v1/registrations/{buyer['id']}/invoices"))["items"]) == 3
@@ -369,16 +369,16 @@ class Merchant:
         first = await self._platform.create_event(MERCHANT, slug, **PAID_EVENT | (fields or {}))
         return await self._platform.repeat_weekly(MERCHANT, first, 3, **options)
 
-    async def _buy_by_transfer(self, name: str, *seats: str, event: str = "", **fields: Any) -> Json:
+    async def _buy_by_transfer(self, name: str, *tickets: str, event: str = "", **fields: Any) -> Json:
         event = event or self._concert
-        buyer = await self._platform.register_guest(event, name, *seats, payment="transfer", **fields)
+        buyer = await self._platform.register_guest(event, name, *tickets, payment="transfer", **fields)
         money = {"amount_minor": len(buyer["seats"]) * PRICE_MINOR, "source": "transfer"}
         await self._platform.post_action(buyer["id"], "payments", money, who=MERCHANT)
         return buyer
 
-    async def _buy_online(self, event: str, name: str, *seats: str, **fields: Any) -> tuple[Json, str]:
+    async def _buy_online(self, event: str, name: str, *tickets: str, **fields: Any) -> tuple[Json, str]:
         """Order and pay online. Return the registration and the payment's id."""
-        buyer = await self._platform.register_guest(event, name, *seats, payment="online", **fields)
+        buyer = await self._platform.register_guest(event, name, *tickets, payment="online", **fields)
         payment = await self._pay_online(buyer["link"])
         if "invoice" in fields:
             await self._platform.post_action(buyer["link"], "invoices")

@@ -126,11 +126,11 @@ class RemotePlatform:
         return series, [date["event"] for date in dates["items"]]
 
     async def register_guest(
-        self, event: str, name: str, *seats: Any, who: str = "", **fields: Any
+        self, event: str, name: str, *tickets: Any, who: str = "", **fields: Any
     ) -> dict[str, Any]:
         """Register a person, and return the registration with its link. `seats` are type keys or bodies."""
         bodies = [
-            {"category": ticket} if isinstance(ticket, str) else ticket for ticket in seats or ("seat",)
+            {"category": ticket} if isinstance(ticket, str) else ticket for ticket in tickets or ("seat",)
         ]
         email = f"{name.partition(' ')[0].lower()}@example.org"
         contact = {"name": name, "email": email, "locale": fields.pop("locale", "en")}

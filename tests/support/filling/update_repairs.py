@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
-from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
 
@@ -13,6 +12,7 @@ from tests.support.filling.served import URL, AdjustableClock, config_of, served
 from tests.support.invoices.lost_vat import LOSING_RULES
 from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.app.embedded import embedded
+from veltrix.domain.values import replace
 from veltrix.ops.replay import without_vat_history
 from veltrix.ports.ledger import Changes
 

@@ -22,7 +22,7 @@ other number.
 """
 
 
-def _category(key: str, price_minor: int, *pools: str, **fields: Any) -> dict[str, Any]:
+def _ticket_type(key: str, price_minor: int, *pools: str, **fields: Any) -> dict[str, Any]:
     price = {"amount_minor": price_minor, "currency": "EUR"}
     return {"key": key, "title": key.title(), "price": price, "pools": pools, **fields}
 
@@ -39,7 +39,7 @@ async def _opera(platform: RemotePlatform) -> str:
         "opera",
         hall=HALL,
         choose_spots=True,
-        categories=[_category(pool, 3000, pool) for pool in ("front", "back", "wheelchair")],
+        categories=[_ticket_type(pool, 3000, pool) for pool in ("front", "back", "wheelchair")],
         quantity_discounts=[{"min_tickets": 3, "percent": 10, "all_tickets": True, "categories": ["back"]}],
         payment={"at_door": True, "transfer": TRANSFER},
         seats_per_registration=4,
@@ -70,8 +70,8 @@ async def _box_office(platform: RemotePlatform, event: str) -> None:
     """Create sales in cash and by card, a reservation, a returned ticket, and an undone sale."""
     path = f"/v1/events/{event}"
 
-    async def sell(scan_id: str, *categories: str, **fields: Any) -> Any:
-        basket = {"scan_id": scan_id, "seats": [{"category": key} for key in categories], **fields}
+    async def sell(scan_id: str, *ticket_types: str, **fields: Any) -> Any:
+        basket = {"scan_id": scan_id, "seats": [{"category": key} for key in ticket_types], **fields}
         return await platform.api("acme", "POST", f"{path}/door-sales", basket)
 
     await sell("sale-in-cash", "wheelchair", paid_by="at_door", check_in=True)
@@ -91,10 +91,10 @@ async def _festival(platform: RemotePlatform) -> None:
         days=[{"starts_at": f"2031-06-{day}T09:00", "ends_at": f"2031-06-{day}T17:00"} for day in (10, 11)],
         pools=[{"key": key, "capacity": 20} for key in ("day-1", "day-2", "extras")],
         categories=[
-            _category("both", 5000, "day-1", "day-2"),
-            _category("second", 3000, "day-2", days=["day-2"]),
-            _category("tour", 500, "extras", addon_to=[]),
-            *(_category(key, 1000, "extras", addon_to=[], group="noon") for key in ("knots", "radar")),
+            _ticket_type("both", 5000, "day-1", "day-2"),
+            _ticket_type("second", 3000, "day-2", days=["day-2"]),
+            _ticket_type("tour", 500, "extras", addon_to=[]),
+            *(_ticket_type(key, 1000, "extras", addon_to=[], group="noon") for key in ("knots", "radar")),
         ],
         programme=[programme_item("tour", "10:00", day="day-1", once=True, place="Gate")],
         payment={"at_door": True},
@@ -113,10 +113,10 @@ async def _festival(platform: RemotePlatform) -> None:
 
     swapper = await book("Swen Swap", first, "knots")
     await platform.post_action(swapper["link"], "invoices")
-    seats = {seat["category"]: seat["number"] for seat in swapper["seats"]}
-    await platform.post_action(swapper["link"], "move", {"seat": seats["knots"], "category": "radar"})
+    tickets = {ticket["category"]: ticket["number"] for ticket in swapper["seats"]}
+    await platform.post_action(swapper["link"], "move", {"seat": tickets["knots"], "category": "radar"})
     await platform.post_action(
-        swapper["link"], "move", {"seat": seats["tour"], "category": "tour", "slot": second}
+        swapper["link"], "move", {"seat": tickets["tour"], "category": "tour", "slot": second}
     )
     await book("Wally Waits", second)
     await book("Carlo Cancelled", third)

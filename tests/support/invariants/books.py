@@ -31,7 +31,7 @@ class FactRecorder:
         # The amount of each payment, keyed by the log offset of its command.
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14))
-        spec = event_spec(categories=(make_ticket_type("std", price_minor=100),), payment=terms, **settings)
+        spec = event_spec(ticket_types=(make_ticket_type("std", price_minor=100),), payment=terms, **settings)
         self.event = self.decide(commands.CreateEvent(spec, "key")).event
         self.decide(commands.OpenEvent())
 

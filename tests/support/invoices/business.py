@@ -62,9 +62,9 @@ async def request_invoice(platform, ref, buyer=COMPANY, status=200):
     return response.json()
 
 
-async def register_buyer(platform, event, name="Ada", seats=1):
+async def register_buyer(platform, event, name="Ada", tickets=1):
     """Register a person, and return the registration's id and link."""
-    created = (await platform.register(event, order_body(name, seats))).json()
+    created = (await platform.register(event, order_body(name, tickets))).json()
     return created["registration"]["id"], created["link"]
 
 

@@ -80,8 +80,8 @@ async def documents_of_all_kinds(seller, buyers, rates):
         registration, _ = await register_buyer(platform, at_door)
         await request_invoice(platform, registration, buyers[0])
         documents += await xml_documents(platform, registration)
-        for slug, category in {"taxed": taxed, "untaxed": untaxed}.items():
-            changes = {"slug": slug, "categories": [category], "payment": {"transfer": BANK}}
+        for slug, ticket_type in {"taxed": taxed, "untaxed": untaxed}.items():
+            changes = {"slug": slug, "categories": [ticket_type], "payment": {"transfer": BANK}}
             event = await platform.open_event(**changes, pools=[{"key": "main", "capacity": 20}])
             for index, buyer in enumerate(buyers):
                 response = await platform.register(event, order_body(f"Ada{index}", 2) | {"invoice": buyer})

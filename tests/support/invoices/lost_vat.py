@@ -1,11 +1,11 @@
 """Lets a platform in memory lose VAT histories as release 1.1.0 did."""
 
 import asyncio
-from dataclasses import replace
 
 from tests.support.invoices.business import SELLER, TAXED_EVENT, register_buyer, request_invoice
 from tests.support.storage import serializing
 from veltrix.adapters.memory import MemoryLedger
+from veltrix.domain.values import replace
 from veltrix.ops.replay import without_vat_history
 
 LOSING_RULES = 14

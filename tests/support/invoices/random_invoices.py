@@ -37,7 +37,7 @@ def any_invoice(random, currency=""):
     rates = random.choice(RATES)
     lines = tuple(any_line(random, number, random.choice(rates)) for number in range(random.randint(1, 8)))
     cancels = random.random() < 0.3
-    total_minor = sum(line.price_minor * len(line.seats) for line in lines)
+    total_minor = sum(line.price_minor * len(line.ticket_numbers) for line in lines)
     invoice = Invoice(
         random.randint(1, 10_000),
         "HC27-",

@@ -140,9 +140,9 @@ class FakeServer:
         offset = self.offset()
         contact, email = body["contact"], body["contact"]["email"]
         need: Counter[str] = Counter()
-        for seat in body["seats"]:
-            category = next(spec for spec in self.spec["categories"] if spec["key"] == seat["category"])
-            need.update(category["pools"])
+        for ticket in body["seats"]:
+            ticket_type = next(spec for spec in self.spec["categories"] if spec["key"] == ticket["category"])
+            need.update(ticket_type["pools"])
         active = [
             existing
             for existing in self.registrations.values()
@@ -161,17 +161,17 @@ class FakeServer:
             return self.refused("waitlist_full", offset)
         else:
             status = "waitlisted"
-        seats = []
-        for seat in body["seats"]:
+        tickets = []
+        for ticket in body["seats"]:
             number = (
                 self.next_ticket_number - 1
                 if self.next_ticket_number > 1 and self.triggers("same_seat")
                 else self.next_ticket_number
             )
-            seats.append({"number": number, "category": seat["category"], "status": "active"})
+            tickets.append({"number": number, "category": ticket["category"], "status": "active"})
             self.next_ticket_number += 1
         registration = FakeRegistration(
-            f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need
+            f"reg_{offset:032x}", offset, status, email, contact["name"], tickets, need
         )
         response = self.accepted(registration, offset)
         if not self.triggers("lose"):

@@ -93,16 +93,16 @@ def _extra(key: str, price_minor: int) -> Json:
     return ticket_type_body(key, price_minor, pools=["extras"], addon_to=[])
 
 
-def _slots(key: str, category_key: str) -> Json:
+def _slots(key: str, type_key: str) -> Json:
     row = {"key": key, "minutes": SLOT_LENGTH.seconds // 60, "count": 3, "capacity": 9}
     start = DAYS[FIRST_DAY] + SLOT_DELAY - SLOT_LENGTH
-    return {"time": f"{start:%H:%M}", "title": key, "slots": row | {"categories": [category_key]}}
+    return {"time": f"{start:%H:%M}", "title": key, "slots": row | {"categories": [type_key]}}
 
 
 def private_slot(smallest_group: int) -> Sale:
     item = _slots("entry", TESTED_TYPE)
     item["slots"] |= {"exclusive": True, "min_people": smallest_group}
-    return Sale(event={"programme": [item]}, seat={"slot": "entry/2"})
+    return Sale(event={"programme": [item]}, ticket={"slot": "entry/2"})
 
 
 def _question(key: str, kind: str, version: int = 1) -> Json:
@@ -112,7 +112,7 @@ def _question(key: str, kind: str, version: int = 1) -> Json:
 
 _APPOINTMENT = Sale(
     event={"categories": [_extra("tour", 900)], "programme": [_slots("tour", "tour")]},
-    seat={"timed_addons": [{"category": "tour", "slot": "tour/2"}]},
+    ticket={"timed_addons": [{"category": "tour", "slot": "tour/2"}]},
 )
 _DAY_TICKET = Sale(ticket_type={"days": (FIRST_DAY,)})
 
@@ -121,19 +121,19 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "single day": Sale(days=(FIRST_DAY,)),
         "day ticket": _DAY_TICKET,
         "day ticket in a mixed party": _DAY_TICKET | Sale(mixed_party=True),
-        "entry time": Sale(event={"programme": [_slots("entry", TESTED_TYPE)]}, seat={"slot": "entry/2"}),
+        "entry time": Sale(event={"programme": [_slots("entry", TESTED_TYPE)]}, ticket={"slot": "entry/2"}),
         "private slot": private_slot(smallest_group=2),
         "appointment": _APPOINTMENT,
         "donation": Sale(event={"categories": [ticket_type_body(DONATION, 3000, admits=0, pools=[])]}),
     },
     {
         # `hall` is the seating plan. Each ticket requests a seat in row C, whose number replaces "{}".
-        "seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, seat={"spot": "/C/{}"}),
+        "seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, ticket={"spot": "/C/{}"}),
         "tables": Sale(event={"hall": "[room]\n#1-6: 1-4"}),
     },
-    {"extra": Sale(event={"categories": [_extra("meal", 1500)]}, seat={"addons": ["meal"]})},
-    {"question": Sale(event=_question("diet", "text"), seat={"answers": {"diet": "vegan"}})},
-    {"file": Sale(event=_question(FILE_QUESTION, "file"), seat={"answers": {FILE_QUESTION: UPLOAD}})},
+    {"extra": Sale(event={"categories": [_extra("meal", 1500)]}, ticket={"addons": ["meal"]})},
+    {"question": Sale(event=_question("diet", "text"), ticket={"answers": {"diet": "vegan"}})},
+    {"file": Sale(event=_question(FILE_QUESTION, "file"), ticket={"answers": {FILE_QUESTION: UPLOAD}})},
     {
         "second ticket cheaper": Sale(event={"quantity_discounts": [{"min_tickets": 2, "percent": 50}]}),
         "group discount": Sale(
@@ -158,7 +158,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
             },
             ticket_type={"pools": ["early"]},
         ),
-        "chosen price": Sale(ticket_type={"minimum_minor": 1200}, seat={"price_minor": 3600}),
+        "chosen price": Sale(ticket_type={"minimum_minor": 1200}, ticket={"price_minor": 3600}),
     },
     {
         "bank transfer": Sale(order={"payment": "transfer"}),
@@ -182,7 +182,7 @@ WAY_SETTINGS: dict[Way, Sale] = {
     Way.WAITLIST: Sale(event={"waitlist": {"size": 9}}, quota=PARTY_SIZE),
     Way.LATE_PAYMENT: FEATURES["bank transfer"],
     Way.ADDED_EXTRA: FEATURES["extra"] | Sale(mixed_party=False),
-    Way.ALREADY_PAID: Sale(order={"paid": True}, seat={"price_minor": 4800}),
+    Way.ALREADY_PAID: Sale(order={"paid": True}, ticket={"price_minor": 4800}),
     Way.TICKET_TRANSFER: Sale(event={"passing_on": True}),
 }
 

@@ -99,7 +99,7 @@ class Model:
             return Outcome(tuple(tickets), total, None)  # only its giver takes back a donation
         rows = (item["slots"] for item in self._sale.event.get("programme", ()))
         staying = sum(
-            self._sale.categories[ticket.item["category"]].get("admits", 1) for ticket in tickets[1:]
+            self._sale.ticket_types[ticket.item["category"]].get("admits", 1) for ticket in tickets[1:]
         )
         if self._cell.way is not Way.BOX_OFFICE and any(
             0 < staying < row.get("min_people", 0) for row in rows
@@ -212,7 +212,7 @@ class Model:
         return (
             (FIRST_DAY,)
             if "slot" in item
-            else self._sale.categories[item["category"]].get("days", self._sale.days)
+            else self._sale.ticket_types[item["category"]].get("days", self._sale.days)
         )
 
     def _is_cancelled(self, day: str) -> bool:
@@ -234,14 +234,14 @@ class Model:
     # Prices
 
     def _ticket(self, item: Json) -> Ticket:
-        original_type = self._cell.before.categories[item["category"]]
+        original_type = self._cell.before.ticket_types[item["category"]]
         keeps_price = Rule.KEEPS_LIST_PRICE in self._differences
         type_key = (
             NEXT_PRICE_STEP_TYPE
             if self._needs_next_step and item["category"] == TESTED_TYPE
             else item["category"]
         )
-        price = _price(original_type if keeps_price else self._sale.categories[type_key])
+        price = _price(original_type if keeps_price else self._sale.ticket_types[type_key])
         if not self._has_explicit_price(item):
             price = item.get("price_minor", price)
         price = 0 if Rule.PREPAID in self._differences else int(price * self._charged_fraction(item))
@@ -285,7 +285,7 @@ class Model:
 
     def _is_freely_priced(self, item: Json) -> bool:
         """Return whether the ticket is a donation, or has a price that buyers choose."""
-        return item["category"] == DONATION or "minimum_minor" in self._sale.categories[item["category"]]
+        return item["category"] == DONATION or "minimum_minor" in self._sale.ticket_types[item["category"]]
 
     def _total(self, tickets: list[Ticket], party_size: int) -> int:
         """Sum the prices, most expensive first. Each ticket gets the better of code and quantity discount."""
@@ -307,7 +307,7 @@ class Model:
     def _extra_prices(self, ticket: Ticket) -> list[int]:
         """Return the prices of a ticket's extras, which get the code's discount but no quantity discount."""
         return [
-            _price(self._sale.categories[extra["category"]]) * (100 - self._code_percent(ticket)) // 100
+            _price(self._sale.ticket_types[extra["category"]]) * (100 - self._code_percent(ticket)) // 100
             for extra in extras_of(ticket.item)
         ]
 
@@ -329,10 +329,10 @@ class Model:
         return 0
 
 
-def _price(category: Json) -> int:
-    return category["price"]["amount_minor"]
+def _price(ticket_type: Json) -> int:
+    return ticket_type["price"]["amount_minor"]
 
 
-def _lowest_price(category: Json) -> int:
+def _lowest_price(ticket_type: Json) -> int:
     """Return the least that a buyer must pay. If buyers choose the price, the listed one is a suggestion."""
-    return category.get("minimum_minor", _price(category))
+    return ticket_type.get("minimum_minor", _price(ticket_type))

@@ -6,7 +6,6 @@ else about an event's setup.
 
 import json
 import re
-from dataclasses import replace
 from datetime import datetime, timedelta
 
 from tests.support.console.forms import form_of
@@ -16,6 +15,7 @@ from tests.support.rescheduling import TRANSFER, EventClient
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from tests.support.slots import programme_item
 from veltrix.domain.events.event import SETTINGS
+from veltrix.domain.values import replace
 from veltrix.formats.texts import STANDARD_LANGUAGES
 from veltrix.foundation.web.form_merging import replacing_patch
 from veltrix.pages.console.setup.event_patches import fields_of

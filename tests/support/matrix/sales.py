@@ -35,7 +35,7 @@ class Sale:
     ticket_type: Json = field(default_factory=dict)
     """The fields of the tested ticket type. The API calls ticket types `categories`."""
     order: Json = field(default_factory=dict)
-    seat: Json = field(default_factory=dict)
+    ticket: Json = field(default_factory=dict)
     """The fields of each ordered ticket of the tested type."""
     quota: int | None = None
     """How many tickets of the tested and the ordinary type can be sold in total."""
@@ -48,8 +48,10 @@ class Sale:
         return Sale(**_merge(vars(self), vars(other)))
 
     @property
-    def categories(self) -> dict[str, Json]:
-        return {category["key"]: category for category in (self.ticket_type, *self.event["categories"])}
+    def ticket_types(self) -> dict[str, Json]:
+        return {
+            ticket_type["key"]: ticket_type for ticket_type in (self.ticket_type, *self.event["categories"])
+        }
 
     @property
     def is_step_sold_out(self) -> bool:
@@ -64,10 +66,10 @@ class Sale:
     @property
     def party(self) -> list[Json]:
         """The request bodies of the ordered tickets."""
-        tickets = [self.seat] * PARTY_SIZE
+        tickets = [self.ticket] * PARTY_SIZE
         if self.mixed_party:
-            tickets[0] = {"category": ORDINARY_TYPE} | select(self.seat, "spot")
-        if DONATION in self.categories:
+            tickets[0] = {"category": ORDINARY_TYPE} | select(self.ticket, "spot")
+        if DONATION in self.ticket_types:
             tickets[0] = {"category": DONATION}
         # `spot` is a pattern for the reserved seat, such as "/C/{}" for row C. The tickets sit side by side:
         # if each admits two people, they begin at seats 1 and 3.
@@ -82,10 +84,10 @@ class Sale:
             for day in self.days
         ]
         body = self.event | {
-            "categories": list(self.categories.values()),
+            "categories": list(self.ticket_types.values()),
             "pools": [*self.event["pools"], {"key": "quota", "capacity": self.quota * self.admits}],
         }
-        if NEXT_PRICE_STEP_TYPE in self.categories:
+        if NEXT_PRICE_STEP_TYPE in self.ticket_types:
             body = self._with_equal_steps(body)
         if len(periods) == 1:
             return body | select(periods[0], "starts_at", "ends_at")
@@ -100,7 +102,7 @@ class Sale:
             if TESTED_TYPE in slots_or_question["categories"]:
                 slots_or_question["categories"].append(NEXT_PRICE_STEP_TYPE)
         next_step = next(
-            category for category in body["categories"] if category["key"] == NEXT_PRICE_STEP_TYPE
+            ticket_type for ticket_type in body["categories"] if ticket_type["key"] == NEXT_PRICE_STEP_TYPE
         )
         next_step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at", "admits")
         return body
@@ -173,7 +175,7 @@ BASE = Sale(
     },
     ticket_type=ticket_type_body(TESTED_TYPE, 4800),
     order={"payment": "at_door"},
-    seat={"category": TESTED_TYPE},
+    ticket={"category": TESTED_TYPE},
     quota=20,
     days=tuple(DAYS),
 )

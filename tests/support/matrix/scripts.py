@@ -82,8 +82,8 @@ async def imported_export(shop: Shop) -> Script:
 async def box_office(shop: Shop) -> Script:
     yield
     body = without(await shop.order_body(), "contact") | shop.contact
-    seats = [without(seat, "timed_addons") | {"addons": extras_of(seat)} for seat in body["seats"]]
-    body |= {"seats": seats, "paid_by": "at_door", "scan_id": shop.client.new_id()}
+    tickets = [without(ticket, "timed_addons") | {"addons": extras_of(ticket)} for ticket in body["seats"]]
+    body |= {"seats": tickets, "paid_by": "at_door", "scan_id": shop.client.new_id()}
     sale = await shop.post_supported(f"{shop.path}/door-sales", body)
     expect(
         "the cash taken",
@@ -102,7 +102,7 @@ async def approval(shop: Shop, *, declined: bool = False) -> Script:
 
 
 async def waitlist(shop: Shop) -> Script:
-    earlier = await shop.buy(seats=[{"category": ORDINARY_TYPE}] * PARTY_SIZE, contact=shop.new_contact())
+    earlier = await shop.buy(tickets=[{"category": ORDINARY_TYPE}] * PARTY_SIZE, contact=shop.new_contact())
     expect("the status", (await shop.order())["status"], "waitlisted")
     yield
     await shop.post(f"{earlier['path']}/cancel", {})
@@ -127,14 +127,14 @@ async def late_payment(shop: Shop) -> Script:
 
 async def added_guest(shop: Shop) -> Script:
     first, second = shop.sale.party
-    order = await shop.buy(seats=[first])
+    order = await shop.buy(tickets=[first])
     yield
     await shop.post_supported(f"{order['path']}/seats", second)
 
 
 async def companion(shop: Shop) -> Script:
     first, second = shop.sale.party
-    order = await shop.buy(seats=[first], invitation=await _invite(shop))
+    order = await shop.buy(tickets=[first], invitation=await _invite(shop))
     yield
     await shop.post_supported(f"{order['own_path']}/seats", second, public=True)
 
@@ -142,7 +142,7 @@ async def companion(shop: Shop) -> Script:
 async def change_of_type(shop: Shop) -> Script:
     """Change a ticket's type. The order is unpaid, so that the cheaper type causes no cancellation fee."""
     order = await shop.order(
-        seats=[select(shop.sale.party[0], "category"), {"category": ORDINARY_TYPE}], payment="at_door"
+        tickets=[select(shop.sale.party[0], "category"), {"category": ORDINARY_TYPE}], payment="at_door"
     )
     yield
     body = shop.sale.party[-1] | {"seat": order["seats"][-1]["number"]}
@@ -150,10 +150,10 @@ async def change_of_type(shop: Shop) -> Script:
 
 
 async def added_extra(shop: Shop) -> Script:
-    order = await shop.buy(seats=without(shop.sale.party, "addons", "timed_addons"))
+    order = await shop.buy(tickets=without(shop.sale.party, "addons", "timed_addons"))
     yield
-    for ticket, seat in zip(tickets_of(order), shop.sale.party, strict=True):
-        for extra in extras_of(seat):
+    for ticket, item in zip(tickets_of(order), shop.sale.party, strict=True):
+        for extra in extras_of(item):
             with suppress(RefusedError):
                 await shop.post(
                     f"{order['own_path']}/addons", extra | {"seat": ticket["number"]}, public=True
@@ -177,7 +177,7 @@ async def several_dates(shop: Shop) -> Script:
     body = {"contact": shop.contact, "dates": dates} | without(shop.sale.order, "access_code")
     booking = await shop.post("/v1/bookings", body, public=True)
     # The page orders a donation once, whereas this request names one for each of the two dates.
-    donation = shop.sale.categories.get(DONATION)
+    donation = shop.sale.ticket_types.get(DONATION)
     repeated_minor = donation["price"]["amount_minor"] if donation else 0
     expect("the total on the page", shown, booking["amount_minor"] - repeated_minor)
 
@@ -191,9 +191,9 @@ async def visit_with_pass(shop: Shop) -> Script:
         fields["access_code"] = None
     order = await shop.buy(sale["event"], [select(sale["offers"][0], "category")], **fields)
     yield
-    seat = {name: value for name, value in shop.sale.party[-1].items() if name != "category"}
+    ticket = {name: value for name, value in shop.sale.party[-1].items() if name != "category"}
     await shop.post_supported(
-        f"{order['own_path']}/visits", seat | shop.sale.order | {"event": shop.events[0]}, public=True
+        f"{order['own_path']}/visits", ticket | shop.sale.order | {"event": shop.events[0]}, public=True
     )
 
 

@@ -188,7 +188,7 @@ class Shop:
                 await self.post(f"/v1/events/{event}/reschedule", body)
             self._pending_shift = timedelta()
         if self.cell.interlude.cancels_slot:
-            parts = (self.sale.seat, *extras_of(self.sale.seat))
+            parts = (self.sale.ticket, *extras_of(self.sale.ticket))
             await self.post(
                 f"{self.path}/slots/cancel", {"slots": [part["slot"] for part in parts if "slot" in part]}
             )
@@ -213,19 +213,19 @@ class Shop:
 
     # The buyer
 
-    async def order_body(self, event: str = "", seats: list[Json] | None = None) -> Json:
+    async def order_body(self, event: str = "", tickets: list[Json] | None = None) -> Json:
         """Return the sale's order, with its files uploaded."""
-        text = json.dumps({"contact": self.contact, "seats": seats or self.sale.party} | self.sale.order)
+        text = json.dumps({"contact": self.contact, "seats": tickets or self.sale.party} | self.sale.order)
         while UPLOAD in text:
             upload = await self.post(f"/v1/events/{event or self.events[0]}/answer-files", PDF)
             text = text.replace(json.dumps(UPLOAD), json.dumps(upload["answer"]), 1)
         return json.loads(text)
 
-    async def order(self, event: str = "", seats: list[Json] | None = None, **fields: Any) -> Json:
+    async def order(self, event: str = "", tickets: list[Json] | None = None, **fields: Any) -> Json:
         """Place an order and return it, with its `path` for the organizer and its `own_path` for the
         buyer.
         """
-        body = await self.order_body(event, seats) | fields
+        body = await self.order_body(event, tickets) | fields
         response = await self.post(f"/v1/events/{event or self.events[0]}/registrations", body, public=True)
         order = response["registration"]
         return order | {
@@ -233,8 +233,8 @@ class Shop:
             "own_path": f"/v1/registrations/{response['link']}",
         }
 
-    async def buy(self, event: str = "", seats: list[Json] | None = None, **fields: Any) -> Json:
-        order = await self.order(event, seats, **fields)
+    async def buy(self, event: str = "", tickets: list[Json] | None = None, **fields: Any) -> Json:
+        order = await self.order(event, tickets, **fields)
         await self.record_payment(order)
         return order
 
@@ -253,7 +253,7 @@ class Shop:
             for person in [
                 ticket,
                 *[select(ticket, "category")]
-                * (self.sale.categories[ticket["category"]].get("admits", 1) - 1),
+                * (self.sale.ticket_types[ticket["category"]].get("admits", 1) - 1),
             ]
         ]
         for index, ticket in enumerate(people):

@@ -53,7 +53,7 @@ async def order_party(player: Player, choose: Chooser):
         mails = "".join(seen.text for seen in player.sightings if seen.address in buyer.addresses)
         code = {"mail_code": re.search(r"code=([\w-]+)", mails)[1]}
         await player.attempt(buyer, f"/v1/registrations/{response.json['link']}/confirm", code)
-    charged = sum(seat["price"]["amount_minor"] for seat in order["seats"])
+    charged = sum(ticket["price"]["amount_minor"] for ticket in order["seats"])
     return compare("an order", amount_in(page.content.decode(), r'id="total"[^>]*>€([\d.]+)'), charged)
 
 
@@ -74,7 +74,7 @@ async def await_draw(player: Player, _choose: Chooser):
     player.transport.skip(timedelta(days=DRAW_DAYS, hours=1))
 
 
-async def add_seats(player: Player, _choose: Chooser):
+async def add_capacity(player: Player, _choose: Chooser):
     skip_unless(_with_status(player, "waitlisted"))
     player.narrate("The organizer adds seats for the waitlist.")
     await player.attempt(None, f"/v1/events/{player.events[0].id}", player.capacity_settings(99), "PATCH")

@@ -26,7 +26,7 @@ async def sell_at_door(player: Player, choose: Chooser):
     buyer = player.world.add_person(name)
     path = f"/v1/events/{player.events[0].id}/door-sales"
     # A basket separates tickets with commas, and appends each ticket's add-ons with "+".
-    seats = [
+    tickets = [
         {"category": key, "addons": [{"category": addon} for addon in addons]}
         for key, *addons in (ticket.split("+") for ticket in basket.split(", "))
     ]
@@ -34,7 +34,7 @@ async def sell_at_door(player: Player, choose: Chooser):
         f"{buyer} gets {basket} at the box office ({paid_by or 'reserved'}{', undone' * is_mistake})."
     )
     sale = await player.attempt(
-        None, path, {"seats": seats, "paid_by": paid_by} | buyer.contact | _new_scan_id(player)
+        None, path, {"seats": tickets, "paid_by": paid_by} | buyer.contact | _new_scan_id(player)
     )
     if sale.ok and is_mistake:
         await player.attempt(None, f"{path}/{sale.json['registration']}/undo", _new_scan_id(player))
@@ -44,8 +44,8 @@ async def sell_at_door(player: Player, choose: Chooser):
 
 async def refund_at_door(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.holder_actors() if actor.registration.amount("paid"))
-    seats = (await player.request(actor.person, "GET", actor.path)).json["registration"]["seats"]
-    ticket = choose((seat for seat in seats if seat.get("ticket")), lambda seat: seat["category"])
+    tickets = (await player.request(actor.person, "GET", actor.path)).json["registration"]["seats"]
+    ticket = choose((ticket for ticket in tickets if ticket.get("ticket")), lambda ticket: ticket["category"])
     player.narrate(f"{actor} returns a {ticket['category']} ticket at the box office.")
     path = f"/v1/events/{actor.registration.event.id}/door-refunds"
     body = {"ticket": ticket["ticket"]} | _new_scan_id(player)

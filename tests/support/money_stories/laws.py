@@ -402,10 +402,10 @@ def _may_be_forfeited(player: Player, visits: list[Registration]) -> int:
 def places_have_one_ticket(player: Player) -> Violations:
     for event in (event for event in player.occurrences if not event.cancelled):
         orders = [entry for entry in player.snapshot.registrations if entry.event is event]
-        seats = [ticket.get("spot") for order in orders for ticket in order.tickets]
-        if "seats" in player.setup.venue and len(set(seats) - {None}) < len(seats):
-            yield Violation(Law.PLACES, "a ticket has no seat of its own", f"{event}: {seats}")
-        booked = Counter(seat.get("slot") for order in orders for seat in order.active_items)
+        tickets = [ticket.get("spot") for order in orders for ticket in order.tickets]
+        if "seats" in player.setup.venue and len(set(tickets) - {None}) < len(tickets):
+            yield Violation(Law.PLACES, "a ticket has no seat of its own", f"{event}: {tickets}")
+        booked = Counter(ticket.get("slot") for order in orders for ticket in order.active_items)
         for slot in player.snapshot.slots.get(event, ()):
             count = booked[slot["key"]]
             if count != slot["taken"] or count > (0 if slot["cancelled"] else slot["capacity"]):
@@ -429,14 +429,15 @@ def external_payments_are_not_charged(player: Player) -> Violations:
     for purchase in (purchase for purchase in player.world.purchases if purchase.paid_elsewhere):
         covered = min(PRICES[key] for key in purchase.paid_elsewhere)
         registrations = player.snapshot.registrations_of(purchase)
-        if not any("arrangement" in seat for entry in registrations for seat in entry.data["seats"]):
+        if not any("arrangement" in ticket for entry in registrations for ticket in entry.data["seats"]):
             yield Violation(Law.ACCOUNTS, "nothing is paid elsewhere", str(purchase))
         for registration in registrations:
-            seats = [seat for seat in registration.data["seats"] if "arrangement" in seat]
-            if seats and registration.data["status"] in ("held", "expired"):
+            tickets = [ticket for ticket in registration.data["seats"] if "arrangement" in ticket]
+            if tickets and registration.data["status"] in ("held", "expired"):
                 yield Violation(Law.ACCOUNTS, "what was paid elsewhere is held", str(purchase))
             if any(
-                seat["price"]["amount_minor"] > max(0, PRICES[seat["category"]] - covered) for seat in seats
+                ticket["price"]["amount_minor"] > max(0, PRICES[ticket["category"]] - covered)
+                for ticket in tickets
             ):
                 yield Violation(Law.ACCOUNTS, "what was paid elsewhere is charged", str(purchase))
 

@@ -124,7 +124,7 @@ async def _refund_part(player: Player, actor: Actor, operation: str, body: Json,
 
     before_minor = retained_minor()
     registration = actor.registration
-    prices_minor = sum(seat["price"]["amount_minor"] for seat in registration.active_items)
+    prices_minor = sum(ticket["price"]["amount_minor"] for ticket in registration.active_items)
     must_be_exact = prices_minor == before_minor == player.world.paid_by(*actor.purchase.people)
     must_be_exact &= registration.amount("paid") == registration.amount("total") == prices_minor
     is_accepted = (await player.attempt(None, f"{actor.path}/{operation}", body)).ok
@@ -441,7 +441,9 @@ async def refund_percent(player: Player, choose: Chooser):
     actor.purchase.parking_payer = None
     player.narrate(f"{actor} refunds {percent} % of the price.")
     prices = [
-        seat["price"]["amount_minor"] for seat in actor.registration.active_items if "donation" not in seat
+        ticket["price"]["amount_minor"]
+        for ticket in actor.registration.active_items
+        if "donation" not in ticket
     ]
     asked_minor = sum(math.ceil(price * percent / 100) for price in prices)
     return await _refund_part(player, actor, "money-returns", {"percent": percent}, asked_minor)
@@ -472,9 +474,11 @@ async def claim_refund(player: Player, choose: Chooser):
 async def change_vat(player: Player, choose: Chooser):
     event, percent, keeps_sold = choose(player.events), choose([5, 7, 19]), choose.one_in(2)
     path = f"/v1/events/{event.id}"
-    categories = [category | {"tax_percent": percent} for category in (await player.read(path))["categories"]]
+    ticket_types = [
+        ticket_type | {"tax_percent": percent} for ticket_type in (await player.read(path))["categories"]
+    ]
     player.narrate(f"The VAT of {event} becomes {percent} %{' for later sales' * keeps_sold}.")
-    await player.attempt(None, path, {"categories": categories, "keep_sold_vat": keeps_sold}, "PATCH")
+    await player.attempt(None, path, {"categories": ticket_types, "keep_sold_vat": keeps_sold}, "PATCH")
 
 
 async def ask_for_invoice(player: Player, choose: Chooser):

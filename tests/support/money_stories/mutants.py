@@ -137,7 +137,8 @@ MUTANTS = (
         Patch(
             "veltrix.features.invoices.reconciler",
             "        if outcome is None:\n",
-            "        await self._ports.vault.destroy([command.box.key_id])\n        if outcome is None:\n",
+            "        await self._ports.vault.destroy([command.payload.key_id])\n"
+            "        if outcome is None:\n",
         ),
     ),
     MoneyMutant(
@@ -146,8 +147,8 @@ MUTANTS = (
         308,
         Patch(
             "veltrix.domain.money.invoicing",
-            "line.category] += line.price_minor",
-            "line.category] = 1",
+            "line.ticket_type] += line.price_minor",
+            "line.ticket_type] = 1",
         ),
     ),
     MoneyMutant(
@@ -212,8 +213,8 @@ MUTANTS = (
         242,
         Patch(
             "veltrix.features.invoices.uninvoiced_sales",
-            "if entry.from_seat:",
-            "if entry.from_seat and entry.to_seat:",
+            "if entry.from_ticket:",
+            "if entry.from_ticket and entry.to_ticket:",
         ),
     ),
     MoneyMutant(
@@ -243,7 +244,7 @@ MUTANTS = (
         Patch(
             "veltrix.domain.rules.transfers",
             "    contact_ticket_numbers = {",
-            "    after.card = UNSET\n    contact_ticket_numbers = {",
+            "    after.pass_state = UNSET\n    contact_ticket_numbers = {",
         ),
     ),
     MoneyMutant(

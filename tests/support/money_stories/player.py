@@ -269,7 +269,9 @@ class Player:
             if registration.amount("paid") < paid_before.get(registration.id, 0):
                 self.paid_tickets = {key for key in self.paid_tickets if key[0] != registration.id}
             if registration.amount("due") <= 0:
-                self.paid_tickets |= {ticket_key(registration, seat) for seat in registration.active_items}
+                self.paid_tickets |= {
+                    ticket_key(registration, ticket) for ticket in registration.active_items
+                }
         return self.snapshot
 
     async def open_links(self) -> None:
@@ -366,7 +368,7 @@ class Player:
     def _event_body(self) -> Json:
         day = self.started.date() + timedelta(self.setup.starts_in_days)
         percent = REFUND_PERCENT[self.setup.terms]
-        categories = [
+        ticket_types = [
             {"key": key, "title": key, "price": {"amount_minor": price}, "tax_percent": TAX_PERCENT[key]}
             | {"pools": ["room"]}
             | ({"addon_to": []} if key in ADDONS else {})
@@ -380,7 +382,7 @@ class Player:
             "time_zone": "UTC",
             **({"days": times | {"rule": f"FREQ=WEEKLY;COUNT={DAYS}"}} if self.setup.has_days else times),
             "pools": [{"key": "room", "capacity": 99}],
-            "categories": categories,
+            "categories": ticket_types,
             "access_codes": [{"code": DISCOUNT_CODE, "discount": {"percent": 17}}],
             "payment": {"online": {"minutes": 600}, "at_door": True, "transfer": account},
             "passing_on": True,
@@ -400,26 +402,26 @@ class Player:
                 {"day": "day-2"} if self.setup.has_days else {}
             )
             event["programme"] = [
-                {"time": time, "title": key, "slots": row | {"key": key, "categories": categories}}
-                for key, time, categories in (("entry", "19:00", TICKETS), ("tour", "20:00", ["tour"]))
+                {"time": time, "title": key, "slots": row | {"key": key, "categories": ticket_types}}
+                for key, time, ticket_types in (("entry", "19:00", TICKETS), ("tour", "20:00", ["tour"]))
             ]
         if "seats" in self.setup.venue:
             event |= self.capacity_settings(min(HALL_SEATS, event["pools"][0]["capacity"]))
-            for category in event["categories"]:
-                category["pools"] = ["extras" if "addon_to" in category else "room"]
+            for ticket_type in event["categories"]:
+                ticket_type["pools"] = ["extras" if "addon_to" in ticket_type else "room"]
         if self.setup.is_gala:
             event["categories"] += [FAMILY, GIFT]
             for entry in event.get("programme", ())[:1]:
                 entry["slots"]["categories"] += ("family",)
         return event
 
-    def capacity_settings(self, seats: int) -> Json:
-        room = {"key": "room", "capacity": seats}
+    def capacity_settings(self, tickets: int) -> Json:
+        room = {"key": "room", "capacity": tickets}
         if "seats" not in self.setup.venue:
             return {"pools": [room]}
         return {
             "pools": [room, {"key": "extras", "capacity": 99}],
-            "hall": f"[room]\nA: 1-{seats}",
+            "hall": f"[room]\nA: 1-{tickets}",
             "choose_spots": True,
         }
 

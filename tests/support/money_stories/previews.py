@@ -65,7 +65,7 @@ async def return_ticket(player: Player, choose: Chooser):
     before = player.snapshot.registration(actor.registration.id)
     person = actor.person  # None for the organizer
     skip_unless(not before.event.cancelled)
-    ticket = choose(before.tickets, label=lambda seat: seat["category"])
+    ticket = choose(before.tickets, label=lambda ticket: ticket["category"])
     option_html = ""
     if person:
         # The dialog has one option for each ticket, which states the ticket's refund.
@@ -82,11 +82,11 @@ async def return_ticket(player: Player, choose: Chooser):
     # Money that has moved to the account for chargeback disputes is not refunded.
     released -= pot_balance(player.snapshot.entries(before.holder), "disputed") - disputed_before
     after = player.snapshot.registration(before.id)
-    prices = {seat["number"]: seat["price"] for seat in before.tickets}
+    prices = {ticket["number"]: ticket["price"] for ticket in before.tickets}
     if option_html:
         shown = amount_in(option_html, r"You get €([\d.]+) back")
         violations += compare("a return", max(0, shown - _promoted_price(before, after)), released)
-    elif any(seat["price"] != prices[seat["number"]] for seat in after.tickets):
+    elif any(ticket["price"] != prices[ticket["number"]] for ticket in after.tickets):
         violations.append(Violation(Law.RETURNS, "the organizer's cancellation reprices", ""))
     if after.amount("total") > before.amount("total") or after.payable > before.payable:
         violations.append(Violation(Law.RETURNS, "a return costs money", str(after.data["payment"])))

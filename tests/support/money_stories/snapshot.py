@@ -166,7 +166,7 @@ async def read_snapshot(
         snapshot.registrations += [
             Registration(data, event, world.find_person(data["contact"]["name"])) for data in listed
         ]
-        if any("slot" in seat for data in listed for seat in data["seats"]):
+        if any("slot" in ticket for data in listed for ticket in data["seats"]):
             snapshot.slots[event] = (await read(f"{path}/slots"))["items"]
         if listed and world.card_payers:
             await _read_online_payments(read, snapshot, event)

@@ -12,7 +12,7 @@ import sys
 import traceback
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from random import Random
 
 from tests.support.money_stories import (
@@ -39,6 +39,7 @@ from tests.support.money_stories.player import (
 from tests.support.money_stories.snapshot import UnreadableError
 from tests.support.money_stories.steps import Action, Chooser, Step, StepNotPossible
 from tests.support.money_stories.transport import Transport
+from veltrix.domain.values import replace
 
 WEIGHTS: dict[Action, float] = {
     ticket_steps.order: 4,
@@ -132,7 +133,7 @@ ADMISSION_WEIGHTS: dict[Action, float] = {
     admission_steps.order_party: 15,
     admission_steps.answer_application: 40,
     admission_steps.await_draw: 30,
-    admission_steps.add_seats: 15,
+    admission_steps.add_capacity: 15,
     admission_steps.pass_week: 12,
     admission_steps.release_overdue: 15,
     previews.return_ticket: 15,

@@ -68,8 +68,10 @@ async def order(player: Player, choose: Chooser, baskets: Sequence[str] = ()):
 
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
-    seats = [seat if seat["category"] == "gift" else seat | entry_time for seat in _parse_basket(basket)]
-    dates: list[Json] = [{"event": event.id, "seats": seats} for event in events]
+    tickets = [
+        ticket if ticket["category"] == "gift" else ticket | entry_time for ticket in _parse_basket(basket)
+    ]
+    dates: list[Json] = [{"event": event.id, "seats": tickets} for event in events]
     if with_code:
         dates[0]["access_code"] = DISCOUNT_CODE
     body = {"contact": buyer.contact, "payment": method} | (
@@ -114,8 +116,8 @@ def _choose_actor_with_tickets(
     )
 
 
-def _choose_item(choose: Chooser, seats: list[Json]) -> Json:
-    return choose(seats, lambda seat: seat["category"])
+def _choose_item(choose: Chooser, tickets: list[Json]) -> Json:
+    return choose(tickets, lambda ticket: ticket["category"])
 
 
 async def add_meal(player: Player, choose: Chooser):
@@ -138,15 +140,17 @@ async def change_ticket(player: Player, choose: Chooser):
     skip_unless(player.setup.kind != "pass")
     actor = _choose_actor_with_tickets(player, choose)
     ticket = _choose_item(choose, actor.registration.tickets)
-    category = choose(key for key in TICKETS if key != ticket["category"])
+    ticket_type = choose(key for key in TICKETS if key != ticket["category"])
     refunded_before = _refunded_or_owed(player, actor)
-    player.narrate(f"{actor} changes a {ticket['category']} ticket to {category}.")
-    await player.attempt(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
+    player.narrate(f"{actor} changes a {ticket['category']} ticket to {ticket_type}.")
+    await player.attempt(
+        actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": ticket_type}
+    )
     if actor.person is None or actor.registration.amount("due"):
         return None
-    seats = (await player.refresh_snapshot()).registration(actor.registration.id).active_items
-    prices = {seat["number"]: seat["price"]["amount_minor"] for seat in seats}
-    difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[category]))
+    tickets = (await player.refresh_snapshot()).registration(actor.registration.id).active_items
+    prices = {ticket["number"]: ticket["price"]["amount_minor"] for ticket in tickets}
+    difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[ticket_type]))
     promised = difference * REFUND_PERCENT[player.setup.terms] // 100
     # Allow one cent for rounding.
     if (refunded := _refunded_or_owed(player, actor) - refunded_before) > promised + 1:
@@ -166,9 +170,9 @@ def _refunded_or_owed(player: Player, actor: Actor) -> int:
 async def cancel(player: Player, choose: Chooser):
     actor = _choose_actor_with_tickets(player, choose)
     if len(actor.registration.active_items) > 1 and not choose.one_in(4):
-        seat = _choose_item(choose, actor.registration.active_items)
-        player.narrate(f"{actor} cancels a {seat['category']}.")
-        await player.attempt(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
+        ticket = _choose_item(choose, actor.registration.active_items)
+        player.narrate(f"{actor} cancels a {ticket['category']}.")
+        await player.attempt(actor.person, f"{actor.path}/cancel", {"seat": ticket["number"]})
     elif player.setup.kind == "course" or (player.setup.kind == "series" and choose.one_in(4)):
         player.narrate(f"{actor} cancels all dates.")
         await player.attempt(actor.person, f"{actor.path}/dates/cancel")
@@ -179,12 +183,12 @@ async def cancel(player: Player, choose: Chooser):
 
 async def cancel_parking(player: Player, choose: Chooser):
     """Cancel a parking space, and check that nobody but the person who paid for it is refunded."""
-    actor, seat = choose(
+    actor, ticket = choose(
         (
-            (actor, seat)
+            (actor, ticket)
             for actor in player.holder_actors()
-            for seat in actor.registration.active_items
-            if seat["category"] == "parking" and actor.purchase.parking_payer
+            for ticket in actor.registration.active_items
+            if ticket["category"] == "parking" and actor.purchase.parking_payer
         ),
         lambda option: option[0],
     )
@@ -199,7 +203,7 @@ async def cancel_parking(player: Player, choose: Chooser):
     others = [person for person in actor.purchase.people if person is not payer]
     before = player.world.refunded_to(*others)
     player.narrate(f"{actor} cancels the parking space.")
-    await player.attempt(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
+    await player.attempt(actor.person, f"{actor.path}/cancel", {"seat": ticket["number"]})
     await player.refresh_snapshot()
     if (refunded := player.world.refunded_to(*others) - before) > 0:
         detail = f"{payer} paid for it, and others get {euros(refunded)}"
@@ -229,12 +233,14 @@ async def transfer(player: Player, choose: Chooser):
     name = choose(player.world.unused_names())
     registration, purchase = actor.registration, actor.purchase
     before = money_position(player.snapshot, purchase)
-    seats = [
-        seat
-        for seat in registration.active_items
-        if ticket and ticket["number"] in (seat["number"], seat.get("addon_to"))
+    tickets = [
+        item
+        for item in registration.active_items
+        if ticket and ticket["number"] in (item["number"], item.get("addon_to"))
     ]
-    was_paid = bool(seats) and all(ticket_key(registration, seat) in player.paid_tickets for seat in seats)
+    was_paid = bool(tickets) and all(
+        ticket_key(registration, ticket) in player.paid_tickets for ticket in tickets
+    )
 
     new_holder = player.world.add_person(name, purchase)
     new_holder.is_group_member = ticket is not None and ticket["category"] == "family"

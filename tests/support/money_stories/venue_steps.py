@@ -19,7 +19,7 @@ def _holder_and_ticket(player: Player, choose: Chooser) -> tuple[Actor, Json]:
         for actor in actors
         if actor.registration.tickets and actor.registration.event in player.occurrences
     )
-    return actor, choose(actor.registration.tickets, lambda seat: seat["category"])
+    return actor, choose(actor.registration.tickets, lambda ticket: ticket["category"])
 
 
 async def change_seat(player: Player, choose: Chooser):
@@ -53,7 +53,7 @@ async def cancel_slot(player: Player, choose: Chooser):
     registration = choose(
         (entry for entry in player.snapshot.registrations if entry.active_items), lambda entry: entry.holder
     )
-    slot = choose(seat["slot"] for seat in registration.active_items if "slot" in seat)
+    slot = choose(ticket["slot"] for ticket in registration.active_items if "slot" in ticket)
     for purchase in player.world.purchases:
         # Disable the step `cancel_parking`, which needs a payment that is still intact.
         purchase.parking_payer = None
@@ -66,9 +66,9 @@ async def order_with_limited_code(player: Player, choose: Chooser):
     skip_unless("limited code" in player.setup.venue and player.setup.kind in ("event", "series"))
     skip_unless(len(player.world.purchases) < PURCHASES_MAX)
     name, count = choose(player.world.unused_names()[:1]), choose([1, 2])
-    seats = [{"category": "std"} | player.entry_time(choose)] * count
+    tickets = [{"category": "std"} | player.entry_time(choose)] * count
     method = choose(["online", "transfer", "at_door"])
     buyer = player.world.add_person(name)
     player.narrate(f"{buyer} orders {count} std with the limited code, to pay {method}.")
-    body = {"contact": buyer.contact, "seats": seats, "payment": method, "access_code": LIMITED_CODE}
+    body = {"contact": buyer.contact, "seats": tickets, "payment": method, "access_code": LIMITED_CODE}
     await player.attempt(buyer, f"/v1/events/{player.events[0].id}/registrations", body)

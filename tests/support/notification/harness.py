@@ -11,7 +11,7 @@ import asyncio
 import itertools
 import random
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from tests.support.manual_clock import ManualClock
@@ -31,6 +31,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.mail.budget import UNLIMITED
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.feed import FactBatch
@@ -86,7 +87,7 @@ def event_spec(**changes: Any) -> EventSpec:
         starts_local="2027-10-01T10:00",
         ends_local="2027-10-01T18:00",
         pools=(PoolSpec("main", capacity=10),),
-        categories=(
+        ticket_types=(
             TicketType("std", text("Standard", "Normal"), ("main",), price_minor=4900),
             TicketType("stu", text("Student", "Studierende"), ("main",), price_minor=1950),
         ),
@@ -271,22 +272,27 @@ class NotificationHarness:
         return encrypt_person(person, key, b"n" * 12, event, command, key_id, 1)
 
     async def register(
-        self, event: str, name: str = "Ada", *categories: str, locale: str = "en", **fields: Any
+        self, event: str, name: str = "Ada", *ticket_types: str, locale: str = "en", **fields: Any
     ) -> Registration:
         """Register one ticket of each type, and return the registration."""
         person = Person(name, fields.pop("email", address_of(name)), locale, **fields)
         body = Register(
-            person_of(name), await self.encrypt_person(event, person), categories or ("std",), form_version=1
+            person_of(name),
+            await self.encrypt_person(event, person),
+            ticket_types or ("std",),
+            form_version=1,
         )
         facts = await self.submit(body, event, actor=Actor.REGISTRANT)
         registration = facts[0].fact.registration
         assert registration is not None
         return registration
 
-    async def transfer(self, registration: Registration, name: str, seat: int | None = None) -> None:
+    async def transfer(self, registration: Registration, name: str, ticket_number: int | None = None) -> None:
         """Transfer a registration, or only the ticket with the number `seat`, to another person."""
-        box = await self.encrypt_person(registration.event, Person(name, address_of(name)))
-        await self.submit(Transfer(registration.id, person_of(name), box, seat), registration.event)
+        payload = await self.encrypt_person(registration.event, Person(name, address_of(name)))
+        await self.submit(
+            Transfer(registration.id, person_of(name), payload, ticket_number), registration.event
+        )
 
     async def view(self, event: str) -> Event:
         """Return the current state of an event."""

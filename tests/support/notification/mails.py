@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import email
 import email.policy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from email.message import EmailMessage
 from html.parser import HTMLParser
 from types import SimpleNamespace
@@ -20,6 +20,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Person
 from veltrix.ports.notification.notices import Notice
 from veltrix.ports.notification.previews import Draft
@@ -30,13 +31,13 @@ from veltrix.services.notification.notice_data import NoticeData
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16
 SAMPLE_TICKETS = (
-    Ticket(number=17, category="std", price_minor=4900, currency="EUR"),
-    Ticket(number=18, category="stu", price_minor=1950, currency="EUR"),
+    Ticket(number=17, ticket_type="std", price_minor=4900, currency="EUR"),
+    Ticket(number=18, ticket_type="stu", price_minor=1950, currency="EUR"),
 )
 GUEST_TICKET = replace(
     SAMPLE_TICKETS[1],
     holder=2,
-    box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, form_version=1, sealed=b""),
+    payload=EncryptedPayload("key_guest", "cmd_" + "2" * 32, form_version=1, sealed=b""),
 )
 HELD, CONFIRMED, WAITLISTED = (
     RegistrationStatus.HELD,
@@ -71,8 +72,8 @@ def registration(status: RegistrationStatus = CONFIRMED, **changes: Any) -> Regi
         arrival=1042,
         status=status,
         person="a" * 32,
-        box=EncryptedPayload("key_contact", "cmd_" + "1" * 32, form_version=1, sealed=b""),
-        seats=SAMPLE_TICKETS,
+        payload=EncryptedPayload("key_contact", "cmd_" + "1" * 32, form_version=1, sealed=b""),
+        items=SAMPLE_TICKETS,
         decided_ms=NOW_MS,
         changed_ms=NOW_MS,
         hold_deadline_ms=NOW_MS + 900_000 if status is HELD else None,
@@ -87,7 +88,7 @@ def notice_data(
     *,
     of: Event | None = None,
     fact: FactKind = FactKind.REGISTRATION_CONFIRMED,
-    seat: int | None = None,
+    ticket_number: int | None = None,
     single: bool | None = None,
     seq: int = 42,
 ) -> NoticeData:
@@ -102,9 +103,9 @@ def notice_data(
     if about is None:
         about = registration(STATUS_BY_KIND.get(kind, CONFIRMED))
         if single:
-            about = replace(about, seats=(SAMPLE_TICKETS[0], GUEST_TICKET))
-    box = GUEST_TICKET.box if single else about.box
-    assert box is not None
+            about = replace(about, items=(SAMPLE_TICKETS[0], GUEST_TICKET))
+    payload = GUEST_TICKET.payload if single else about.payload
+    assert payload is not None
     of = of or event(holds=HOLDS if about.status is HELD else None)
     notice = Notice(
         "ntc_" + "cd" * 16,
@@ -116,12 +117,12 @@ def notice_data(
         registration=about.id,
         recipient="a" * 32,
         channel="email",
-        key_id=box.key_id,
+        key_id=payload.key_id,
         created_ms=NOW_MS,
     )
-    source_fact = Fact(fact, EVENT, "org_1", about, seat=seat)
+    source_fact = Fact(fact, EVENT, "org_1", about, ticket_number=ticket_number)
     return NoticeData(
-        notice, seq, source_fact, about, box, of, person or Person("Ada Lovelace", "ada@example.org")
+        notice, seq, source_fact, about, payload, of, person or Person("Ada Lovelace", "ada@example.org")
     )
 
 

@@ -47,10 +47,10 @@ async def wait_for_recorded_refund(platform, provider, payment, minor):
     await eventually(is_recorded)
 
 
-async def cancel_as_attendee(platform, link, seat=None):
+async def cancel_as_attendee(platform, link, ticket_number=None):
     return await platform.public.post(
         f"/v1/registrations/{link}/cancel",
-        json={} if seat is None else {"seat": seat},
+        json={} if ticket_number is None else {"seat": ticket_number},
         headers={"idempotency-key": new_idempotency_key()},
     )
 

@@ -223,8 +223,8 @@ class RestoredShop:
             vars(getattr(self.platform, name)).update(attributes)
         serializing(self.platform.ledger)  # the copied `commit` writes to the former ledger
 
-    async def order(self, name, seats=1):
-        return Buyer(*await create_held_order(self.platform, self.event, name, seats))
+    async def order(self, name, tickets=1):
+        return Buyer(*await create_held_order(self.platform, self.event, name, tickets))
 
     async def check_out(self, buyer):
         payment = await start_online_payment(self.platform, buyer.link)
@@ -236,13 +236,13 @@ class RestoredShop:
         await self.settle()
         return buyer
 
-    async def buy(self, name, seats=1):
-        return await self.pay(await self.check_out(await self.order(name, seats)))
+    async def buy(self, name, tickets=1):
+        return await self.pay(await self.check_out(await self.order(name, tickets)))
 
-    async def cancel(self, buyer, *, last_seat=False):
-        seats = (await self.get(f"/v1/registrations/{buyer.id}"))["registration"]["seats"]
-        seat = seats[-1]["number"] if last_seat else None
-        assert (await cancel_as_attendee(self.platform, buyer.link, seat)).status_code == 200
+    async def cancel(self, buyer, *, last_ticket=False):
+        tickets = (await self.get(f"/v1/registrations/{buyer.id}"))["registration"]["seats"]
+        ticket = tickets[-1]["number"] if last_ticket else None
+        assert (await cancel_as_attendee(self.platform, buyer.link, ticket)).status_code == 200
         await self.settle()
 
     async def refund(self, buyer, amount_minor):

@@ -34,9 +34,9 @@ async def online_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
         yield platform, provider, await platform.open_event(**(ONLINE_PAYMENT | changes))
 
 
-async def create_held_order(platform, event, name="Ada", seats=1, category="std"):
+async def create_held_order(platform, event, name="Ada", tickets=1, ticket_type="std"):
     """Create an unpaid registration, and return its id and link."""
-    body = (await platform.register(event, order_body(name, seats, category))).json()
+    body = (await platform.register(event, order_body(name, tickets, ticket_type))).json()
     registration = body["registration"]
     assert (registration["status"], registration["payment"]["method"]) == ("held", "online")
     return registration["id"], body["link"]

@@ -18,12 +18,12 @@ TRANSFER_PAYMENT = {
 }
 
 
-async def order_by_transfer(platform, event, name, seats=1):
+async def order_by_transfer(platform, event, name, tickets=1):
     """Create a registration that is held until its bank transfer arrives."""
-    registration = (await platform.register(event, order_body(name, seats, payment="transfer"))).json()[
+    registration = (await platform.register(event, order_body(name, tickets, payment="transfer"))).json()[
         "registration"
     ]
-    assert (registration["status"], registration["payment"]["due_minor"]) == ("held", 2500 * seats)
+    assert (registration["status"], registration["payment"]["due_minor"]) == ("held", 2500 * tickets)
     return registration
 
 

@@ -28,9 +28,9 @@ async def post(platform, path, body, address=DEFAULT_CLIENT_IP, **headers):
         return await client.post(path, json=body, headers={"idempotency-key": new_idempotency_key()})
 
 
-async def order(platform, event, name, address=DEFAULT_CLIENT_IP, seats=4, **fields):
+async def order(platform, event, name, address=DEFAULT_CLIENT_IP, tickets=4, **fields):
     return await post(
-        platform, f"/v1/events/{event}/registrations", order_body(name, seats, **fields), address
+        platform, f"/v1/events/{event}/registrations", order_body(name, tickets, **fields), address
     )
 
 

@@ -24,10 +24,10 @@ async def decryptable_data(platform: Platform, event: str) -> str:
         for record in await platform.log.read(partition=PARTITION, offset=0, max_records=10_000, wait_s=0)
     ]
     # `box` is the encrypted personal data of a command or of a guest.
-    payloads = [command.box for command in commands]
+    payloads = [command.payload for command in commands]
     for command in commands:
         guests = getattr(command.body, "guests", None) or ()
-        payloads += [guest.box for guest in guests if guest is not None]
+        payloads += [guest.payload for guest in guests if guest is not None]
     return "\n".join(
         str(item) for item in await decrypt_payloads(platform.vault, event, payloads) if item is not None
     )

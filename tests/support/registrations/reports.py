@@ -46,5 +46,5 @@ EVENT = {
 def order_with_diet(name, diet, *, dinner=False, allergies=None, **answers):
     """Build the request body for one ticket with dietary answers."""
     ticket_answers = {"diet": diet} | ({"allergies": allergies} if allergies else {})
-    seat = {"category": "std", "answers": ticket_answers} | ({"addons": ["dinner"]} if dinner else {})
-    return order_body(name) | {"seats": [seat], "answers": answers}
+    ticket = {"category": "std", "answers": ticket_answers} | ({"addons": ["dinner"]} if dinner else {})
+    return order_body(name) | {"seats": [ticket], "answers": answers}

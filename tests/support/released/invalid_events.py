@@ -8,7 +8,6 @@ ticket type: `addon_to=()` makes it an add-on to any ticket, and `card` makes it
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Any
 
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, make_ticket_type, text
@@ -36,13 +35,14 @@ from veltrix.domain.events.event import (
     UnpaidLimit,
     Window,
 )
+from veltrix.domain.values import replace
 
 Changes = dict[str, Any]
 """Fields that override those of a valid event."""
 TITLE = text("Title")
 LONG = "x" * (limits.TEXT_MAX_CHARS + 1)
 SERIES = SeriesMembership("series-1")
-PASS = PassTerms(visits=5, months=12, ticket="std")
+PASS = PassTerms(visits=5, months=12, visit_ticket_type="std")
 CODE = AccessCode("hash")
 DAY = Day("day-1", "2027-05-01T10:00", "2027-05-01T18:00")
 POOLS = (PoolSpec("main", capacity=10), PoolSpec("side", capacity=10))
@@ -67,15 +67,15 @@ def refuse_creations(partition: Partition, specs: list[EventSpec]) -> None:
 
 def invalid_changes(partition: Partition) -> None:
     """Submit invalid changes to a published event, then remove a pool from a draft, which is allowed."""
-    spec = event_spec(pools=POOLS, form=Form(version=2), **_second_category())
+    spec = event_spec(pools=POOLS, form=Form(version=2), **_second_ticket_type())
     event = partition.create(spec)
     for changes in (
         {"form": Form(version=1)},  # an older version
         # New questions without a new version.
         {"form": Form(version=2, min_version=1, questions=(Question("diet", TITLE),))},
-        _second_category(addon_to=()),
-        _second_category(currency="CHF"),
-        _second_category(card=PASS),
+        _second_ticket_type(addon_to=()),
+        _second_ticket_type(currency="CHF"),
+        _second_ticket_type(pass_terms=PASS),
     ):
         assert partition.submit(
             commands.ChangeEvent(replace(spec, **changes), if_version=2), event
@@ -86,9 +86,9 @@ def invalid_changes(partition: Partition) -> None:
     )
 
 
-def _second_category(**fields: Any) -> Changes:
+def _second_ticket_type(**fields: Any) -> Changes:
     """Give the event a valid ticket type "std", and a ticket type "other" with these fields."""
-    return {"categories": (make_ticket_type("std"), make_ticket_type("other", **fields))}
+    return {"ticket_types": (make_ticket_type("std"), make_ticket_type("other", **fields))}
 
 
 def _too_many(limit: int) -> list[str]:
@@ -123,18 +123,18 @@ def _texts_and_times() -> Iterator[Changes]:
 
 
 def _tickets() -> Iterator[Changes]:
-    yield {"categories": (make_ticket_type("std", addon_to=()),)}  # nothing but add-ons
+    yield {"ticket_types": (make_ticket_type("std", addon_to=()),)}  # nothing but add-ons
     # An add-on cannot be a pass, need approval, or let buyers choose the price.
-    yield _second_category(addon_to=(), card=PASS)
-    yield _second_category(addon_to=(), needs_approval=True)
-    yield _second_category(addon_to=(), minimum_minor=0)
-    yield _second_category(needs_approval=True) | {"series": SERIES}  # no approval in a series
-    yield _second_category(group="meals")  # only add-ons form groups
-    yield _second_category(after="other")  # a price step that follows itself
-    yield _second_category(after="unknown")
-    yield _second_category(minimum_minor=1)  # a minimum above the default price
-    yield _second_category(worth_minor=-1)
-    yield _second_category(tax_parts=(TaxPart(TITLE, price_minor=0, rate_bp=10_001),))  # over 100% tax
+    yield _second_ticket_type(addon_to=(), pass_terms=PASS)
+    yield _second_ticket_type(addon_to=(), needs_approval=True)
+    yield _second_ticket_type(addon_to=(), minimum_minor=0)
+    yield _second_ticket_type(needs_approval=True) | {"series": SERIES}  # no approval in a series
+    yield _second_ticket_type(group="meals")  # only add-ons form groups
+    yield _second_ticket_type(after="other")  # a price step that follows itself
+    yield _second_ticket_type(after="unknown")
+    yield _second_ticket_type(minimum_minor=1)  # a minimum above the default price
+    yield _second_ticket_type(worth_minor=-1)
+    yield _second_ticket_type(tax_parts=(TaxPart(TITLE, price_minor=0, rate_bp=10_001),))  # over 100% tax
     yield {"payment": PaymentTerms(at_door=True), "holds": Holds(ttl_s=600)}  # mutually exclusive
     for fields in ({"ends_days": -1}, {"instructions": text("")}):
         yield {
@@ -157,7 +157,7 @@ def _forms() -> Iterator[Changes]:
 
 
 def _admission() -> Iterator[Changes]:
-    yield {"seats_per_person": 0}
+    yield {"tickets_per_person": 0}
     yield {"unpaid_limit": UnpaidLimit(network_percent=101)}
     yield {"holds": Holds(limits.HOLD_TTL_MIN_S - 1)}
     yield {"approval_days": 0}
@@ -165,7 +165,7 @@ def _admission() -> Iterator[Changes]:
     yield {"invited_only": True, "series": SERIES}
     yield {"access_codes": (replace(CODE, label=LONG),)}
     yield {"code_batches": (CodeBatch("press", count=0, effect=CODE),)}
-    for effect in (replace(CODE, label=LONG), replace(CODE, categories=("unknown",))):
+    for effect in (replace(CODE, label=LONG), replace(CODE, ticket_types=("unknown",))):
         yield {"code_batches": (CodeBatch("press", count=1, effect=effect),)}
     for keys in (_too_many(limits.ACCESS_CODES_MAX), ["twice"] * 2):
         yield {"access_codes": tuple(map(AccessCode, keys))}
@@ -183,5 +183,5 @@ def _draws() -> Iterator[EventSpec]:
     yield draw_spec(series=SERIES)
     yield draw_spec(
         pools=POOLS,
-        categories=(make_ticket_type("early", "main", "side"), make_ticket_type("std", after="early")),
+        ticket_types=(make_ticket_type("early", "main", "side"), make_ticket_type("std", after="early")),
     )

@@ -5,8 +5,6 @@ See `rare_decisions.py` for how they are recorded.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from tests.support.domain.online_payments import FIRST_PAYMENT
 from tests.support.domain.partition import Partition
 from tests.support.released.invalid_events import TITLE
@@ -26,6 +24,7 @@ from veltrix.domain.events.event import RefundStep, TaxPart, TicketType, VatHist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.money.vat import rates_of
 from veltrix.domain.orders.registration import InvoiceWish
+from veltrix.domain.values import replace
 
 FIRST_RULES = 15
 COURSE = {"days": DAYS, "ends_local": DAYS[-1].ends_local}
@@ -77,7 +76,7 @@ def kept_donations(partition: Partition) -> None:
     gifts = [
         TicketType(f"gift-{amount}", TITLE, pools=(), price_minor=amount, admits=0) for amount in (1000, 2000)
     ]
-    sale = Sale(partition, categories=(STD, *gifts), refund_steps=(RefundStep(hours=24, percent=50),))
+    sale = Sale(partition, ticket_types=(STD, *gifts), refund_steps=(RefundStep(hours=24, percent=50),))
     lowered, cancelled = sale.paid_order("std", "gift-2000"), sale.order("std", "gift-2000")
     sale.submit(commands.Move(lowered, sale.ticket_number(lowered, 1), "gift-1000"), **AS_HOLDER)
     sale.pay(cancelled, 6000, FIRST_PAYMENT, PROVIDER)
@@ -108,9 +107,9 @@ def corrected_slots_and_splits(partition: Partition) -> None:
     course = Sale(partition, programme=(late,), **COURSE)
     for time in ("19:00", "17:00"):
         course.change(programme=(replace(late, time=time),))
-    dinner = Sale(partition, categories=(replace(STD, tax_bp=1900),))
+    dinner = Sale(partition, ticket_types=(replace(STD, tax_bp=1900),))
     dinner.paid_order()
-    dinner.change(categories=(replace(STD, tax_bp=1900, tax_parts=(TaxPart(TITLE, 1000, 700),)),))
+    dinner.change(ticket_types=(replace(STD, tax_bp=1900, tax_parts=(TaxPart(TITLE, 1000, 700),)),))
     room = Sale(partition, programme=(PRIVATE_ROOM,))
     group = room.order("std", "std", slots=("lab/1",) * 2, payment=AT_DOOR)
     allowance = commands.Allowance(person=room[group].person, companions=5)

@@ -11,7 +11,6 @@ commit the new file.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 from msgspec import UNSET
@@ -49,6 +48,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     Source,
 )
+from veltrix.domain.values import replace
 
 ENCRYPTED_PAYLOAD = dummy_payload("cmd_box")
 TRANSFER = BankTransfer("Acme", "DE89370400440532013000", days=14)
@@ -68,7 +68,7 @@ class Sale:
     def __init__(self, partition: Partition, capacity: int = 100, **changes: Any) -> None:
         usual = {
             "slug": f"event-{partition.envelope_count}",
-            "categories": (STD, VIP, MEAL, make_ticket_type("free")),
+            "ticket_types": (STD, VIP, MEAL, make_ticket_type("free")),
         }
         usual["payment"] = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         self.partition = partition
@@ -80,20 +80,20 @@ class Sale:
     def submit(self, body: commands.Command, **sender: Any) -> Judgement:
         return self.partition.submit(body, self.event, **sender)
 
-    def order(self, *categories: str, actor: Actor = Actor.REGISTRANT, **fields: Any) -> str:
+    def order(self, *ticket_types: str, actor: Actor = Actor.REGISTRANT, **fields: Any) -> str:
         """Order one ticket of each given type as a new person, and return the registration's id."""
         fields.setdefault("payment", PaymentMethod.TRANSFER)
         body = commands.Register(
             f"person-{self.partition.envelope_count}",
             ENCRYPTED_PAYLOAD,
-            categories or ("std",),
+            ticket_types or ("std",),
             form_version=1,
             **fields,
         )
         return self.submit(body, actor=actor).decision.subject
 
-    def paid_order(self, *categories: str, **fields: Any) -> str:
-        order = self.order(*categories, **fields)
+    def paid_order(self, *ticket_types: str, **fields: Any) -> str:
+        order = self.order(*ticket_types, **fields)
         self.pay(order, self[order].total_minor())
         return order
 
@@ -110,16 +110,18 @@ class Sale:
         self.submit(commands.BeginRefund(order, person, "refund-1", *money, (payment.id,), owed_only=False))
         self.submit(commands.EndRefund(order, person, "refund-1", status, *money))
 
-    def transfer(self, order: str, seat: int | None = None) -> str:
+    def transfer(self, order: str, ticket_number: int | None = None) -> str:
         """Transfer the order or one ticket to a new person, and return their registration's id."""
         judgement = self.submit(
-            commands.Transfer(order, f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, seat)
+            commands.Transfer(
+                order, f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, ticket_number
+            )
         )
         # A single ticket becomes a new registration, which the second fact creates.
-        return order if seat is None else judgement.facts[1].registration.id
+        return order if ticket_number is None else judgement.facts[1].registration.id
 
     def ticket_number(self, order: str, index: int = 0) -> int:
-        return self[order].seats[index].number
+        return self[order].tickets[index].number
 
     def expire(self, order: str) -> None:
         self.partition.now_ms = max(self.partition.now_ms, self[order].hold_deadline_ms)
@@ -141,8 +143,8 @@ def suspicious_orders(partition: Partition) -> None:
     order = sale.order("std", "std", origin=Origin("network", "mailbox"))
     sale.pay(order, 100)
     sale.submit(commands.Cancel(order, unless_confirmed=True))
-    for seat in (sale.ticket_number(order), None):
-        sale.submit(commands.Cancel(order, seat, suspicious=True))
+    for ticket_number in (sale.ticket_number(order), None):
+        sale.submit(commands.Cancel(order, ticket_number, suspicious=True))
 
 
 def rare_orders(partition: Partition) -> None:
@@ -152,22 +154,22 @@ def rare_orders(partition: Partition) -> None:
     ]
     sale = Sale(
         partition,
-        categories=(replace(STD, minimum_minor=1000), make_ticket_type("free"), *extras),
+        ticket_types=(replace(STD, minimum_minor=1000), make_ticket_type("free"), *extras),
         access_codes=(AccessCode("code", locks=False),),
-        codes_by_category=True,
+        codes_by_ticket_type=True,
         returning_until=48,  # buyers may cancel until 48 hours before the start
         refund_steps=(RefundStep(hours=72, percent=100), RefundStep(hours=24, percent=50)),
     )
-    sale.order(addons=tuple(ChosenAddOn(seat=0, category=extra.key) for extra in extras))
-    sale.order(addons=(ChosenAddOn(seat=5, category="extra-0"),), access_code="code")
+    sale.order(addons=tuple(ChosenAddOn(ticket_number=0, ticket_type=extra.key) for extra in extras))
+    sale.order(addons=(ChosenAddOn(ticket_number=5, ticket_type="extra-0"),), access_code="code")
     imported = {"actor": Actor.ORGANIZER, "source": Source.IMPORT, "paid": True}
     sale.order("free", **imported)
     sale.order(prices=(500,), **imported)
     sale.submit(commands.ConfirmHold(sale.order(booking="booking-1", payment=AT_DOOR)), **AS_HOLDER)
-    Sale(partition, categories=(make_ticket_type("std"),), payment=PaymentTerms()).order(payment=UNSET)
+    Sale(partition, ticket_types=(make_ticket_type("std"),), payment=PaymentTerms()).order(payment=UNSET)
     sale = Sale(partition, payment=None, holds=Holds(ttl_s=600))
     order = sale.order(payment=UNSET)
-    sale.submit(commands.ConfirmHold(order), seat=sale.ticket_number(order), **AS_HOLDER)
+    sale.submit(commands.ConfirmHold(order), ticket_number=sale.ticket_number(order), **AS_HOLDER)
 
 
 def price_steps(partition: Partition) -> None:
@@ -178,14 +180,14 @@ def price_steps(partition: Partition) -> None:
     sale = Sale(
         partition,
         pools=(PoolSpec("main", capacity=2), PoolSpec("early", capacity=1)),
-        categories=(early, replace(MEAL, after="early"), replace(STD, after="early")),
+        ticket_types=(early, replace(MEAL, after="early"), replace(STD, after="early")),
         access_codes=(AccessCode("code", locks=False),),
-        codes_by_category=True,
+        codes_by_ticket_type=True,
     )
     sale.order("early", "early", max_total_minor=6000, access_code="code")
     sale.order("std", "std", "std", max_total_minor=12_000)
     closing = replace(STD, window=Window(closes_ms=partition.now_ms + 1000))
-    sale = Sale(partition, capacity=1, categories=(closing,), needs_approval=True)
+    sale = Sale(partition, capacity=1, ticket_types=(closing,), needs_approval=True)
     applications = [sale.order(), sale.order()]
     partition.advance_time(2)
     sale.change(payment=PaymentTerms(at_door=True))
@@ -197,7 +199,7 @@ def ticket_changes(partition: Partition) -> None:
     """Change the type of tickets, cancel with a fee, and change a waitlisted order."""
     sale = Sale(partition)
     for order in (
-        sale.order(addons=(ChosenAddOn(seat=0, category="meal"),)),
+        sale.order(addons=(ChosenAddOn(ticket_number=0, ticket_type="meal"),)),
         sale.order(visit=PassVisit("visit-1", "pass-1")),
     ):
         sale.submit(commands.Move(order, sale.ticket_number(order), "free"), **AS_HOLDER)
@@ -208,8 +210,8 @@ def ticket_changes(partition: Partition) -> None:
         sale.submit(commands.Cancel(order, fee_minor=500), **AS_HOLDER)
     sale = Sale(
         partition,
-        access_codes=(AccessCode("all"), AccessCode("code", categories=("std",))),
-        codes_by_category=True,
+        access_codes=(AccessCode("all"), AccessCode("code", ticket_types=("std",))),
+        codes_by_ticket_type=True,
     )
     order = sale.order(access_code="code")
     sale.submit(commands.Move(order, sale.ticket_number(order), "vip"), **AS_HOLDER)
@@ -256,8 +258,8 @@ def rare_payments(partition: Partition) -> None:
     """Cover oversized, reversed, unmatched and test-mode payments, and a currency with three decimals."""
     sale = Sale(partition)
     order = sale.paid_order("std", "vip")
-    sale.pay(order, limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX)
-    sale.refund(order, 500, seat=sale.ticket_number(order), accept_less=True, after_restore=True)
+    sale.pay(order, limits.PRICE_MAX_MINOR * limits.TICKETS_PER_REGISTRATION_MAX)
+    sale.refund(order, 500, ticket_number=sale.ticket_number(order), accept_less=True, after_restore=True)
     sale.submit(
         commands.ReversePayment(order, sale[order].person, amount_minor=300, source=BY_HAND, accept_less=True)
     )
@@ -270,22 +272,24 @@ def rare_payments(partition: Partition) -> None:
     sale.pay(with_meal, 1)
     sale.submit(commands.QuestionPayment(with_meal, "question-1", answered=True))
     sale = Sale(
-        partition, categories=(replace(STD, currency="KWD"),), refund_steps=(RefundStep(hours=24, percent=1),)
+        partition,
+        ticket_types=(replace(STD, currency="KWD"),),
+        refund_steps=(RefundStep(hours=24, percent=1),),
     )
     order = sale.order()
     for amount_minor in (9, 3991):
         sale.pay(order, amount_minor)
     sale.submit(commands.Cancel(order), **AS_HOLDER)
-    sale = Sale(partition, categories=(replace(STD, card=PASS),))
+    sale = Sale(partition, ticket_types=(replace(STD, pass_terms=PASS),))
     order = sale.order(payment=PaymentMethod.ONLINE)
-    sale.pay(order, 4000, FIRST_PAYMENT, PROVIDER, practice=True)
+    sale.pay(order, 4000, FIRST_PAYMENT, PROVIDER, test_mode=True)
     sale.submit(commands.UsePass(order, "visit-1", sale.event, partition.now_ms))
 
 
 def rare_invoices(partition: Partition) -> None:
     sale = Sale(
         partition,
-        categories=(replace(STD, tax_parts=(TaxPart(text("Dinner"), price_minor=4000, rate_bp=700),)),),
+        ticket_types=(replace(STD, tax_parts=(TaxPart(text("Dinner"), price_minor=4000, rate_bp=700),)),),
     )
     covered = sale.order(actor=Actor.ORGANIZER, arrangement=Arrangement.PAID_ELSEWHERE)
     sale.submit(commands.IssueInvoice(covered, "INV", "en", ENCRYPTED_PAYLOAD))
@@ -296,7 +300,7 @@ def rare_invoices(partition: Partition) -> None:
 
 def rebookings(partition: Partition) -> None:
     """Move checked-in, paid, unpaid and waitlisted orders from a cancelled event to another one."""
-    source, target = Sale(partition, capacity=3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
+    source, target = Sale(partition, capacity=3, waitlist=Waitlist(5)), Sale(partition, ticket_types=(VIP,))
     admitted = source.paid_order()
     paid = source.paid_order()
     unpaid = source.order()
@@ -310,9 +314,11 @@ def rebookings(partition: Partition) -> None:
             commands.LeaveOccurrence(order, source[order].person, new, (source.ticket_number(order),)),
             actor=Actor.SYSTEM,
         )
-        for seats in () if order == admitted else ((), (target.ticket_number(new),)):
+        for ticket_numbers in () if order == admitted else ((), (target.ticket_number(new),)):
             handover = source[order].account.rebooked
-            target.submit(commands.JoinOccurrence(new, target[new].person, seats, handover, confirm=True))
+            target.submit(
+                commands.JoinOccurrence(new, target[new].person, ticket_numbers, handover, confirm=True)
+            )
         target.submit(
             commands.IssueInvoice(new, "INV", "en", ENCRYPTED_PAYLOAD, order=source[order].account.order)
         )

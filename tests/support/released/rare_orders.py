@@ -7,8 +7,6 @@ Their decisions are recorded at a release and replayed by later versions, so the
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from tests.support.domain.online_payments import FIRST_PAYMENT
 from tests.support.domain.partition import Partition, event_spec, text
 from tests.support.released.invalid_events import PASS, TITLE, refuse_creations
@@ -29,6 +27,7 @@ from veltrix.domain.events.questions import Condition
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import InvoiceWish, PaymentMethod
+from veltrix.domain.values import replace
 
 
 def invalid_options(partition: Partition) -> None:
@@ -46,7 +45,7 @@ def invalid_options(partition: Partition) -> None:
         (QuantityDiscount(min_tickets=2, percent=10),) * (limits.QUANTITY_DISCOUNTS_MAX + 1),
         (QuantityDiscount(min_tickets=1, percent=10),),
         (QuantityDiscount(min_tickets=2, percent=0),),
-        (QuantityDiscount(min_tickets=2, percent=10, categories=("unknown",)),),
+        (QuantityDiscount(min_tickets=2, percent=10, ticket_types=("unknown",)),),
     )
     specs = [
         event_spec(form=Form(questions=(parent, Question("more", TITLE, **fields)))) for fields in options
@@ -101,9 +100,9 @@ def lost_discounts(partition: Partition) -> None:
 def late_orders(partition: Partition) -> None:
     """Order a pass by bank transfer after its event began, and a prorated ticket whose days are over."""
     course = {"days": DAYS, "ends_local": DAYS[-1].ends_local, "prorated": True}
-    past = Sale(partition, categories=(replace(STD, valid_days=("day-1",)),), **course)
+    past = Sale(partition, ticket_types=(replace(STD, valid_days=("day-1",)),), **course)
     fields = {"ends_local": "2027-12-01T18:00", "transfers_in_time": True}
-    passes = Sale(partition, categories=(replace(STD, card=PASS),), **fields)
+    passes = Sale(partition, ticket_types=(replace(STD, pass_terms=PASS),), **fields)
     partition.now_ms = DAYS[1].planned_start_ms("Europe/Berlin")
     past.order(actor=Actor.ORGANIZER, payment=AT_DOOR)
     passes.order()
@@ -121,7 +120,7 @@ def transfers_after_restores(partition: Partition) -> None:
     order = sale.order()
     for _ in range(2):
         partition.advance_time(3600)
-        sale.submit(commands.MarkRestored(partition.now_ms, skip_seats=100), actor=Actor.SYSTEM)
+        sale.submit(commands.MarkRestored(partition.now_ms, skip_tickets=100), actor=Actor.SYSTEM)
         reference = payment_reference(sale[order])
         sale.transfer(order)
         sale.pay(order, 100, reference, MoneySource.TRANSFER)

@@ -7,7 +7,6 @@ commands are invalid on purpose. In commands, `spot` is a reserved seat and `sea
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -22,6 +21,7 @@ from veltrix.domain.commands import Actor, ChosenAddOn
 from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.seats.hall import parse_hall
+from veltrix.domain.values import replace
 
 HALL = """\N{BYTE ORDER MARK}= Empty
 
@@ -47,7 +47,7 @@ def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeIt
     return ProgrammeItem(
         time,
         text("Slots"),
-        slots=replace(SlotRow(key, minutes=10, count=3, capacity=2, categories=("std",)), **fields),
+        slots=replace(SlotRow(key, minutes=10, count=3, capacity=2, ticket_types=("std",)), **fields),
     )
 
 
@@ -60,7 +60,7 @@ def _plan(hall: str) -> dict[str, Any]:
 def _theatre(partition: Partition) -> Sale:
     plan = _plan(HALL)
     ticket_types = tuple(make_ticket_type(pool.key, pool.key) for pool in plan["pools"])
-    return Sale(partition, categories=ticket_types, choose_spots=True, **plan)
+    return Sale(partition, ticket_types=ticket_types, choose_seats=True, **plan)
 
 
 def invalid_plans(partition: Partition) -> None:
@@ -77,7 +77,7 @@ def invalid_plans(partition: Partition) -> None:
         f"0-{limits.HALL_ROWS_MAX}: 1",
         f"1-{limits.HALL_ROWS_MAX}: {'_' * limits.ROW_CELLS_MAX}",
     ]
-    numbered_addon = event_spec(hall="[main]\nA: 1-10", categories=(STD, MEAL))
+    numbered_addon = event_spec(hall="[main]\nA: 1-10", ticket_types=(STD, MEAL))
     refuse_creations(partition, [*(event_spec(hall=hall) for hall in halls), numbered_addon])
 
 
@@ -91,13 +91,13 @@ def full_house(partition: Partition) -> None:
             party = ["main"] * random.randint(1, 6) + random.choice([[], [], ["wheelchair"], ["box"]])
             # The share of tickets that request a specific seat rises with the seed, from 0 to 3/8.
             wishes = tuple(random.choice(seats) if random.random() < seed / 8 else None for _ in party)
-            sale.order(*party, spots=wishes)
+            sale.order(*party, seats=wishes)
 
 
-def changed_spots(partition: Partition) -> None:
+def changed_seats(partition: Partition) -> None:
     """Edit the seating plan after seats were sold, then change the order's seats and ticket types."""
     sale = _theatre(partition)
-    order = sale.order("main", "wheelchair", "standing", spots=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
+    order = sale.order("main", "wheelchair", "standing", seats=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
     # Remove a sold space's companion seat, remove a sold seat, number the standing area, unblock a seat.
     for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
         sale.change(**_plan(HALL.replace(old, new)))
@@ -110,24 +110,24 @@ def changed_spots(partition: Partition) -> None:
 
 def invalid_slots(partition: Partition) -> None:
     programmes = [
-        *((_item(categories=keys),) for keys in ((), ("unknown",), ("std", "meal"))),
+        *((_item(ticket_types=keys),) for keys in ((), ("unknown",), ("std", "meal"))),
         *((item,) for item in (_item("?"), _item(closed=(4,)), _item(day="day-1"), _item(place=text("")))),
         (_item(), _item()),
         tuple(_item(key, minutes=1, count=limits.SLOTS_MAX // 2 + 1) for key in ("first", "second")),
     ]
-    specs = [event_spec(categories=(STD, MEAL), programme=programme) for programme in programmes]
-    specs += [event_spec(categories=(STD, replace(other, valid_days=("day-1",)))) for other in (VIP, MEAL)]
+    specs = [event_spec(ticket_types=(STD, MEAL), programme=programme) for programme in programmes]
+    specs += [event_spec(ticket_types=(STD, replace(other, valid_days=("day-1",)))) for other in (VIP, MEAL)]
     refuse_creations(partition, [*specs, draw_spec(programme=(_item(),))])
 
 
 def changed_slots(partition: Partition) -> None:
     """Book and change valid and invalid slots, edit booked slots, and try again after the event has begun."""
     max_addons = limits.TIMED_ADDONS_PER_TICKET_MAX
-    meals = _item("meal", categories=("meal",), count=max_addons + 1)
-    rows = _item(), meals, _item("night", "01:00", categories=("vip",), count=1)
+    meals = _item("meal", ticket_types=("meal",), count=max_addons + 1)
+    rows = _item(), meals, _item("night", "01:00", ticket_types=("vip",), count=1)
     sale = Sale(partition, programme=rows)
     slots = ("entry/1", *(f"meal/{number + 1}" for number in range(max_addons + 1)))
-    sale.order(addons=(ChosenAddOn(seat=0, category="meal"),) * (max_addons + 1), slots=slots)
+    sale.order(addons=(ChosenAddOn(ticket_number=0, ticket_type="meal"),) * (max_addons + 1), slots=slots)
     sale.order("vip")
     order = sale.paid_order("std", "std", slots=("entry/1",) * 2)
     for slot in ("entry/9", "entry/3"):
@@ -156,16 +156,16 @@ def day_tickets(partition: Partition) -> None:
         replace(VIP, valid_days=("day-2",)),
         replace(MEAL, addon_to=()),
     )
-    lunch = _item("lunch", categories=("meal",), day="day-1", count=1)
+    lunch = _item("lunch", ticket_types=("meal",), day="day-1", count=1)
     sale = Sale(
         partition,
         days=DAYS,
         ends_local=DAYS[-1].ends_local,
-        categories=ticket_types,
+        ticket_types=ticket_types,
         programme=(lunch, ProgrammeItem("15:00", text("Talk"))),
     )
     order, _ = (
-        sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(seat=0, category="meal"),))
+        sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(ticket_number=0, ticket_type="meal"),))
         for key in ("std", "vip")
     )
     sale.submit(commands.Move(order, sale.ticket_number(order), "vip"))
@@ -176,4 +176,4 @@ def day_tickets(partition: Partition) -> None:
         )
 
 
-SCENARIOS = (invalid_plans, full_house, changed_spots, invalid_slots, changed_slots, day_tickets)
+SCENARIOS = (invalid_plans, full_house, changed_seats, invalid_slots, changed_slots, day_tickets)

@@ -52,7 +52,7 @@ EVENT_COMMANDS: Final = (
     *(commands.CancelEvent(), commands.EndEvent(), commands.DeleteEvent()) * 2,
     commands.CancelDay("day-2", refund=True),
     commands.GiveUpBeacon(),
-    commands.MarkRestored(NOW_MS, skip_seats=100),
+    commands.MarkRestored(NOW_MS, skip_tickets=100),
 )
 """Commands that a mutated log occasionally picks at random. Those listed twice are twice as likely."""
 RARE_SCENARIOS: Final = {
@@ -181,7 +181,9 @@ def unusual_records(rules_version: int) -> Log:
         partition.envelope(commands.Cancel(long_text), event),
         partition.envelope(commands.ErasePerson(long_text), long_text, organizer=long_text),
         partition.envelope(commands.CloseEvent(), event, fingerprint=long_text),
-        partition.envelope(commands.CheckIn(seat=1, holder=1, scan_id="scan", scanned_at_ms=-1), event),
+        partition.envelope(
+            commands.CheckIn(ticket_number=1, holder=1, scan_id="scan", scanned_at_ms=-1), event
+        ),
         partition.envelope(commands.ExtendHold(registration, 2**53), event),
         partition.envelope(commands.CorrectTime(limits.CLOCK_MAX_MS + 1), actor=Actor.SYSTEM),
         partition.envelope(commands.CorrectTime(-1), actor=Actor.SYSTEM),
@@ -247,7 +249,7 @@ def _long_waitlist(rules_version: int) -> Log:
 
 def _crowded_registration(rules_version: int) -> Log:
     partition = partition_with_rules(rules_version)
-    event = partition.create(event_spec(100, categories=(make_ticket_type("std", price_minor=10_000),)))
+    event = partition.create(event_spec(100, ticket_types=(make_ticket_type("std", price_minor=10_000),)))
     registration = partition.registered(event, person="payer")
     bodies: list[commands.Command] = [
         *(
@@ -260,7 +262,7 @@ def _crowded_registration(rules_version: int) -> Log:
         ),
         *[commands.IssueInvoice(registration, "INV", "en", dummy_payload("cmd_invoice"))]
         * (limits.REQUESTED_INVOICES_MAX + 1),
-        *[commands.AddTicket(registration, "std")] * limits.SEATS_PER_REGISTRATION_MAX,
+        *[commands.AddTicket(registration, "std")] * limits.TICKETS_PER_REGISTRATION_MAX,
     ]
     for body in bodies:
         if type(body) in RULES[rules_version].steps:
@@ -334,9 +336,9 @@ def _varied(envelope: Envelope, random: Random) -> Envelope:
         body = _command_about(body.registration, envelope, random)
     senders: list[dict[str, Any]] = [
         *[{}] * 4,
-        *[{"actor": Actor.ORGANIZER, "holder": None, "seat": None}] * 3,
+        *[{"actor": Actor.ORGANIZER, "holder": None, "ticket_number": None}] * 3,
         {"actor": Actor.REGISTRANT, "holder": random.choice([1, 1, 2])},
-        {"actor": Actor.REGISTRANT, "holder": 1, "seat": random.randint(1, 3)},
+        {"actor": Actor.REGISTRANT, "holder": 1, "ticket_number": random.randint(1, 3)},
     ]
     version = random.randint(1, 3) if random.random() < 0.05 else None
     return replace(envelope, body=body, version=version, **random.choice(senders))
@@ -346,7 +348,7 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
     person = envelope.person or "person-1"
     payload = dummy_payload(envelope.id)
     ticket_number = random.randint(1, 3)
-    type_key = getattr(envelope.body, "category", "std")
+    type_key = getattr(envelope.body, "ticket_type", "std")
     return random.choice(
         [
             commands.AddTicket(registration, type_key),

@@ -13,7 +13,7 @@ import itertools
 import re
 import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 from types import FrameType
@@ -39,6 +39,7 @@ from tests.support.released.rules_sources import Log
 from veltrix import __version__, domain
 from veltrix.domain.decider import RULES
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import replace
 from veltrix.lab.simulator.explore import (
     FIRST_DISASTER_SEED,
     FIRST_RESERVED_SEATS_SEED,

@@ -94,9 +94,9 @@ def erasure(sale: Sale, order: Order) -> Debt:
             (record,) = await engines.log.read(partition, offset, max_records=1, wait_s=0)
             command = decode_command(record.value)
             if command.event == sale.event.id and isinstance(command.body, Register):
-                key = (await engines.vault.keys([command.box.key_id])).get(command.box.key_id)
+                key = (await engines.vault.keys([command.payload.key_id])).get(command.payload.key_id)
                 if (
-                    person := decrypt_payload(command.box, command.event, key)
+                    person := decrypt_payload(command.payload, command.event, key)
                 ) and person.email == order.email:
                     return False
         return True

@@ -216,8 +216,11 @@ async def change_venue(sale: Sale) -> None:
 
 async def change_vat(sale: Sale) -> None:
     """Lower the rate for later sales."""
-    categories = (await sale.organizer.get(sale.event.path))["categories"]
-    body = {"categories": [category | {"tax_percent": 7} for category in categories], "keep_sold_vat": True}
+    ticket_types = (await sale.organizer.get(sale.event.path))["categories"]
+    body = {
+        "categories": [ticket_type | {"tax_percent": 7} for ticket_type in ticket_types],
+        "keep_sold_vat": True,
+    }
     await sale.organizer.request("PATCH", sale.event.path, body)
 
 

@@ -24,7 +24,7 @@ async def create_pass_sale(platform, changeable_until=None, offer=OFFER, **chang
 async def buy_pass(platform, sale, name="Ada", **answers):
     """Order and pay for a pass, and return its link."""
     (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-    body = order_body(name, category=offer["key"], answers=answers)
+    body = order_body(name, ticket_type=offer["key"], answers=answers)
     order = (await platform.register(sale, body)).json()
     registration = order["registration"]
     payment = {"amount_minor": 3000, "source": "by_hand"}

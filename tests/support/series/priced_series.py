@@ -41,7 +41,7 @@ async def change_event(platform, event, **changes):
 async def paid_order(platform, event, *ticket, **fields):
     """Create and pay an order for `order_body(*ticket, **fields)`, and return its link."""
     created = accepted(await platform.register(event, order_body(*ticket, **fields)))
-    if total_minor := sum(seat["price"]["amount_minor"] for seat in created["registration"]["seats"]):
+    if total_minor := sum(ticket["price"]["amount_minor"] for ticket in created["registration"]["seats"]):
         accepted(await as_staff(platform, created["link"], "payments", amount_minor=total_minor))
     return created["link"]
 

@@ -21,9 +21,9 @@ YOGA = {
 }
 
 
-def slot_row(key, category, capacity=9):
+def slot_row(key, ticket_type, capacity=9):
     """Build a programme item with slots at 19:00, 19:20 and 19:40."""
-    slots = {"key": key, "minutes": 20, "count": 3, "capacity": capacity, "categories": [category]}
+    slots = {"key": key, "minutes": 20, "count": 3, "capacity": capacity, "categories": [ticket_type]}
     return {"time": "19:00", "title": key.title(), "slots": slots}
 
 

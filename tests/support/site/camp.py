@@ -36,9 +36,9 @@ def child(name: str = "Mia", email: str | None = None, **answers: Any) -> dict[s
     return {"category": "child", "attendee": {"name": name, "email": email}, "answers": answers}
 
 
-def family(*seats: dict[str, Any], parent: str = "Ada", **fields: Any) -> dict[str, Any]:
+def family(*tickets: dict[str, Any], parent: str = "Ada", **fields: Any) -> dict[str, Any]:
     """Build the request body with which a parent orders these tickets."""
-    return order_body(parent, **fields) | {"seats": list(seats)}
+    return order_body(parent, **fields) | {"seats": list(tickets)}
 
 
 async def upload(platform: Platform, event: str, content: bytes = PDF, name: str = "form.pdf") -> str:

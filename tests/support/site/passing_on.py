@@ -104,9 +104,9 @@ class TransferHarness:
         self.seen[name].append(html.unescape(response.text))
         return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", response.text)).split())
 
-    async def register(self, *categories, invoice=True, **fields):
+    async def register(self, *ticket_types, invoice=True, **fields):
         """Register Ada, and return her registration id and link."""
-        body = {"contact": ADA, "seats": [{"category": category} for category in categories]} | fields
+        body = {"contact": ADA, "seats": [{"category": ticket_type} for ticket_type in ticket_types]} | fields
         response = await self.platform.register(self.event, body | ({"invoice": ADDRESS} if invoice else {}))
         assert response.is_success, response.text
         await self.mails()

@@ -46,4 +46,4 @@ BALL: dict[str, Any] = {
     "seats_per_registration": 16,
     "categories": [_priced("std", "Single", 35), _priced("table", "Table for 8", 250, admits=8)],
 }
-TABLE_ORDER = order_body(category="table")
+TABLE_ORDER = order_body(ticket_type="table")

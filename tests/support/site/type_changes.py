@@ -28,5 +28,5 @@ async def change_to_childs_ticket(platform):
 
 
 async def give_date_of_birth(platform, link, ticket):
-    seat = {"number": ticket["number"], "answers": {"born": "2020-05-01"}}
-    (await platform.public.patch(f"/v1/registrations/{link}", json={"seats": [seat]})).raise_for_status()
+    item = {"number": ticket["number"], "answers": {"born": "2020-05-01"}}
+    (await platform.public.patch(f"/v1/registrations/{link}", json={"seats": [item]})).raise_for_status()

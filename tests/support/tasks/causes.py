@@ -7,7 +7,6 @@ is the in-memory platform of `running_organization`, and `shop.double` its fake 
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from tests.support.clock import wall_clock
@@ -40,6 +39,7 @@ from tests.support.tasks.organization import advance_to_task_review, tasks_of_ki
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay, RecordPayment
+from veltrix.domain.values import replace
 from veltrix.features.invoices.vat_repair import VAT_REPAIR_SHOWN_MS
 from veltrix.features.organizers.code_repairs import CODE_REPAIR_SHOWN_MS
 from veltrix.foundation.jobs.runner import Job
@@ -129,9 +129,9 @@ async def missing_files(shop):
     order = (await platform.register(event, family(child()))).json()
     yield
     answers = child(consent=await upload(platform, event))["answers"]
-    seat = {"number": order["registration"]["seats"][0]["number"], "answers": answers}
+    ticket = {"number": order["registration"]["seats"][0]["number"], "answers": answers}
     (
-        await platform.public.patch(f"/v1/registrations/{order['link']}", json={"seats": [seat]})
+        await platform.public.patch(f"/v1/registrations/{order['link']}", json={"seats": [ticket]})
     ).raise_for_status()
 
 

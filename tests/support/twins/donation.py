@@ -30,7 +30,7 @@ _STEPS = (
     *(ticket_steps.order, ticket_steps.add_meal, ticket_steps.add_ticket, ticket_steps.rebook),
     *(ticket_steps.change_address, ticket_steps.correct_address, gala_steps.pay_in_full, gala_steps.check_in),
     *(money_steps.pay_online, money_steps.wait, admission_steps.answer_application),
-    *(admission_steps.await_draw, admission_steps.add_seats, admission_steps.release_overdue),
+    *(admission_steps.await_draw, admission_steps.add_capacity, admission_steps.release_overdue),
     *(venue_steps.change_seat, venue_steps.change_entry_time, venue_steps.book_tour),
     *(venue_steps.order_with_limited_code, ticket_steps.change_ticket, money_steps.decide),
     *(money_steps.refund_percent, money_steps.end_month),

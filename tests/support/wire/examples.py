@@ -7,7 +7,6 @@ into one integer.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 from msgspec import UNSET
@@ -58,6 +57,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 TIMESTAMP_MS = 1_800_000_000_123
 ORGANIZER = "org_acme"
@@ -78,7 +78,7 @@ SPEC = EventSpec(
     starts_local="2027-10-01T09:00",
     ends_local="2027-10-02T17:30",
     pools=(PoolSpec("main", capacity=300), PoolSpec("dinner", capacity=40)),
-    categories=(
+    ticket_types=(
         TicketType("std", Text("en", {"en": "Standard"}), ("main",), price_minor=12_000, currency="CHF"),
         TicketType(
             "dinner",
@@ -92,8 +92,8 @@ SPEC = EventSpec(
     description=Text("en", {"en": "Two days “by the lake”\n…"}),
     venue=Text("en", {"en": "Kursaal, Zürich"}),
     windows=(Window(TIMESTAMP_MS, closes_ms=None),),
-    seats_per_registration=4,
-    seats_per_person=6,
+    tickets_per_registration=4,
+    tickets_per_person=6,
     one_per_email=True,
     waitlist=Waitlist(size=50, mode=WaitlistMode.SKIP, promote_after_close=True),
     holds=Holds(ttl_s=900, registrant_may_confirm=False),
@@ -112,7 +112,7 @@ SPEC = EventSpec(
             ),
         ),
     ),
-    access_codes=(AccessCode("c0" * 16, "Members", uses=20, categories=("std",)), AccessCode("c1" * 16)),
+    access_codes=(AccessCode("c0" * 16, "Members", uses=20, ticket_types=("std",)), AccessCode("c1" * 16)),
 )
 
 ORDER, PAYMENT = "ord_" + "0d" * 16, "pay_" + "0e" * 16
@@ -123,10 +123,15 @@ HANDOVER = Handover(
     charges=(
         # `rates` holds (VAT in basis points, weight): the whole price is taxed at 8.1%.
         TicketCharge(
-            seat=1, order=ORDER, pot=Pot.PRICE, amount_minor=12_000, category="std", rates=((810, 1),)
+            ticket_number=1,
+            order=ORDER,
+            pot=Pot.PRICE,
+            amount_minor=12_000,
+            ticket_type="std",
+            rates=((810, 1),),
         ),
     ),
-    funds=(Funds(PAYMENT, Pot.PRICE, seat=1, order=ORDER, refund="", amount_minor=12_000),),
+    funds=(Funds(PAYMENT, Pot.PRICE, ticket_number=1, order=ORDER, refund="", amount_minor=12_000),),
     payments=(
         ReceivedPayment(
             PAYMENT,
@@ -154,18 +159,20 @@ BODIES: dict[str, Command] = {
     "extend_hold": commands.ExtendHold(REGISTRATION, ttl_s=600),
     "release_hold": commands.ReleaseHold(REGISTRATION),
     "expire_hold": commands.ExpireHold(REGISTRATION, hold_number=2),
-    "cancel": commands.Cancel(REGISTRATION, seat=7),
-    "move": commands.Move(REGISTRATION, seat=7, category="dinner"),
-    "transfer": commands.Transfer(REGISTRATION, BOB, ENCRYPTED_PAYLOAD, seat=7),
+    "cancel": commands.Cancel(REGISTRATION, ticket_number=7),
+    "move": commands.Move(REGISTRATION, ticket_number=7, ticket_type="dinner"),
+    "transfer": commands.Transfer(REGISTRATION, BOB, ENCRYPTED_PAYLOAD, ticket_number=7),
     "change_answers": commands.ChangeAnswers(REGISTRATION, ANN, ENCRYPTED_PAYLOAD, form_version=2),
-    "check_in": commands.CheckIn(seat=7, holder=2, scan_id="scan-1", scanned_at_ms=TIMESTAMP_MS, undo=False),
+    "check_in": commands.CheckIn(
+        ticket_number=7, holder=2, scan_id="scan-1", scanned_at_ms=TIMESTAMP_MS, undo=False
+    ),
     "erase_person": commands.ErasePerson(ANN),
     "continue_promotions": commands.ContinuePromotions(),
     "adopt_rules": commands.AdoptRules(1),
     "remind": commands.Remind(),
     "remove_attendee": commands.RemoveAttendee(REGISTRATION, ANN, ENCRYPTED_PAYLOAD),
     "attribute_key": commands.AttributeKey(BOB, "key_" + "0c" * 16, REGISTRATION),
-    "choose_addon": commands.ChooseAddOn(REGISTRATION, seat=7, category="workshop"),
+    "choose_addon": commands.ChooseAddOn(REGISTRATION, ticket_number=7, ticket_type="workshop"),
     "record_payment": commands.RecordPayment(
         REGISTRATION, ANN, amount_minor=12_000, reference="RF18 5390 0754 7034"
     ),
@@ -179,7 +186,7 @@ BODIES: dict[str, Command] = {
     "verify_entry": commands.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
     "close_draw": commands.CloseDraw(),
     "fix_round": commands.FixRound(35_732_211),
-    "change_spots": commands.ChangeSeats(REGISTRATION, seats=(1,), spots=("Stalls/C/1",)),
+    "change_spots": commands.ChangeSeats(REGISTRATION, ticket_numbers=(1,), seats=("Stalls/C/1",)),
     "confirm_publication": commands.ConfirmPublication(),
     "give_up_beacon": commands.GiveUpBeacon(),
     "reveal_draw": commands.RevealDraw("5e" * 32, "51" * 48),
@@ -222,8 +229,8 @@ BODIES: dict[str, Command] = {
     "settle_account": commands.SettleAccount(REGISTRATION),
     "leave_occurrence": commands.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
     "join_occurrence": commands.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
-    "mark_restored": commands.MarkRestored(TIMESTAMP_MS, skip_seats=10_000),
-    "restore_vat": commands.RestoreVat(VatHistory(kept=SPEC.categories[:1], changed_ms=1), if_version=3),
+    "mark_restored": commands.MarkRestored(TIMESTAMP_MS, skip_tickets=10_000),
+    "restore_vat": commands.RestoreVat(VatHistory(kept=SPEC.ticket_types[:1], changed_ms=1), if_version=3),
     "follow_event": commands.FollowEvent(REGISTRATION, event_version=3),
     "move_day": commands.MoveDay("day-2", "2027-05-09T10:00", "2027-05-09T12:00"),
     "cancel_day": commands.CancelDay("day-2", refund=True),
@@ -271,8 +278,8 @@ def envelope(kind: str) -> Envelope:
 ENVELOPES = {kind: envelope(kind) for kind in KINDS}
 
 TICKETS = (
-    Ticket(number=7, category="std", price_minor=12_000, currency="CHF"),
-    Ticket(number=8, category="dinner", price_minor=19_500, currency="CHF"),
+    Ticket(number=7, ticket_type="std", price_minor=12_000, currency="CHF"),
+    Ticket(number=8, ticket_type="dinner", price_minor=19_500, currency="CHF"),
 )
 STATUSES = {
     FactKind.REGISTRATION_HELD: RegistrationStatus.HELD,
@@ -331,18 +338,18 @@ def registration(kind: FactKind) -> Registration:
     status = STATUSES.get(kind, RegistrationStatus.CONFIRMED)
     held = status is RegistrationStatus.HELD
     tickets = () if status is RegistrationStatus.REFUSED else TICKETS
-    if kind is FactKind.REGISTRATION_SEAT_CANCELLED:
+    if kind is FactKind.REGISTRATION_TICKET_CANCELLED:
         tickets = (replace(TICKETS[0], active=False), TICKETS[1])
-    if kind is FactKind.SEAT_CHECKED_IN:
+    if kind is FactKind.TICKET_CHECKED_IN:
         tickets = (replace(TICKETS[0], checked_in_ms=TIMESTAMP_MS), TICKETS[1])
     if kind is FactKind.REGISTRATION_TRANSFERRED:
-        tickets = (replace(TICKETS[0], holder=2, box=ENCRYPTED_PAYLOAD), TICKETS[1])
+        tickets = (replace(TICKETS[0], holder=2, payload=ENCRYPTED_PAYLOAD), TICKETS[1])
     if kind in ADDONS:
         tickets = (
             *TICKETS,
             Ticket(
                 number=9,
-                category="workshop",
+                ticket_type="workshop",
                 price_minor=5_000,
                 currency="CHF",
                 addon=AddOn(ticket=7, arrival=(1 << 48) | 1042, status=ADDONS[kind]),
@@ -354,8 +361,8 @@ def registration(kind: FactKind) -> Registration:
         arrival=(1 << 48) | 1042,
         status=status,
         person=ANN,
-        box=ENCRYPTED_PAYLOAD,
-        seats=tickets,
+        payload=ENCRYPTED_PAYLOAD,
+        items=tickets,
         decided_ms=TIMESTAMP_MS,
         changed_ms=TIMESTAMP_MS,
         version=1 if held else 2,
@@ -403,22 +410,22 @@ def fact(kind: FactKind) -> Fact:
         FactKind.REGISTRATION_PROMOTED: {
             "skipped": (Skipped("reg_" + "0c" * 16, "dinner", needs=2, free=1),)
         },
-        FactKind.REGISTRATION_SEAT_CANCELLED: {"seat": 7},
-        FactKind.REGISTRATION_MOVED: {"seat": 8},
-        FactKind.ADDON_CHOSEN: {"seat": 9},
-        FactKind.ADDON_PROMOTED: {"seat": 9},
+        FactKind.REGISTRATION_TICKET_CANCELLED: {"ticket_number": 7},
+        FactKind.REGISTRATION_MOVED: {"ticket_number": 8},
+        FactKind.ADDON_CHOSEN: {"ticket_number": 9},
+        FactKind.ADDON_PROMOTED: {"ticket_number": 9},
         FactKind.REGISTRATION_TRANSFERRED: {
-            "seat": 7,
+            "ticket_number": 7,
             "person": BOB,
             "previous": registration(FactKind.REGISTRATION_CONFIRMED),
         },
-        FactKind.SEAT_CHECKED_IN: {"seat": 7, "scan_id": "scan-1"},
-        FactKind.SEAT_CHECK_IN_UNDONE: {"seat": 7, "scan_id": "scan-2"},
+        FactKind.TICKET_CHECKED_IN: {"ticket_number": 7, "scan_id": "scan-1"},
+        FactKind.TICKET_CHECK_IN_UNDONE: {"ticket_number": 7, "scan_id": "scan-2"},
         FactKind.PERSON_ERASED: {"person": ANN},
         FactKind.RULES_ADOPTED: {"rules_version": 1},
         FactKind.EVENT_DAY_MOVED: {"reason": "day-2"},
         FactKind.EVENT_DAY_CANCELLED: {"reason": "day-2"},
-        FactKind.EVENT_RESTORED: {"seat": 10_008, "restored_ms": TIMESTAMP_MS},
+        FactKind.EVENT_RESTORED: {"ticket_number": 10_008, "restored_ms": TIMESTAMP_MS},
     }
     extra = extras.get(kind, {})
     if kind is FactKind.RULES_ADOPTED:

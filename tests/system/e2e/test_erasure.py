@@ -150,7 +150,7 @@ def _count_readable_payloads(directory: Path, email: str, expected_total: int = 
 def _payloads(envelope: Envelope) -> list[EncryptedPayload]:
     """Return a command's own encrypted payload and those of its guests."""
     guests = getattr(envelope.body, "guests", None) or ()
-    payloads = [envelope.box, *(guest.box for guest in guests if guest is not None)]
+    payloads = [envelope.payload, *(guest.payload for guest in guests if guest is not None)]
     return [payload for payload in payloads if payload is not None]
 
 

@@ -38,7 +38,7 @@ async def test_registration_is_mailed_readable_by_its_link_and_cancellable(
     async with shared_platform.public() as http:
         response = await http.post(
             f"/v1/events/{event}/registrations",
-            json=person(101, seats=2),
+            json=person(101, tickets=2),
             headers={"idempotency-key": key_of(1)},
         )
         assert response.status_code == 201, response.text

@@ -120,8 +120,8 @@ async def test_each_job_runs_once_although_both_processes_poll_for_jobs(
 async def test_new_ticket_type_is_immediately_known_to_every_process(two_processes: SharedPlatform) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
-    categories = (await send_request(two_processes, key, "GET", f"/v1/events/{event}")).json()["categories"]
-    ticket_types = [{"key": ticket_type["key"], "pools": ticket_type["pools"]} for ticket_type in categories]
+    type_keys = (await send_request(two_processes, key, "GET", f"/v1/events/{event}")).json()["categories"]
+    ticket_types = [{"key": ticket_type["key"], "pools": ticket_type["pools"]} for ticket_type in type_keys]
     for number in range(15):
         ticket_types.append({"key": f"new-{number}", "pools": ticket_types[0]["pools"]})
         changed = await send_request(

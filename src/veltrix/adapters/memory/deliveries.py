@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
 
 from veltrix.adapters.memory.notice_rows import NoticeEntry, NoticeRows
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, enable_target
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.admin_actions import (
     REPLAYABLE_STATUSES,

@@ -2,8 +2,7 @@
 
 The ledger stores the decision on each command of the log, and the resulting events, registrations and facts.
 Each log partition has a head: its owner, the owner's term (a fencing token) and the next offset to decide. A
-hold is a registration that reserves capacity until a deadline. Fields named `seats` refer to tickets, and
-`spots` to reserved seats. The ports document the methods.
+hold is a registration that reserves capacity until a deadline. The ports document the methods.
 """
 
 from __future__ import annotations
@@ -105,9 +104,9 @@ class MemoryLedger(MemoryQueries):
                 loaded.decided[command] = tables.commands[command]
         for registration in needs.registrations:
             loaded.registrations[registration] = tables.registrations.get(registration)
-        for ticket in needs.seats:
-            owner = tables.seats.get(ticket)  # a tuple that starts with the registration's id
-            loaded.seat_owners[ticket] = None if owner is None else owner[0]
+        for ticket in needs.ticket_numbers:
+            owner = tables.tickets.get(ticket)  # a tuple that starts with the registration's id
+            loaded.ticket_owners[ticket] = None if owner is None else owner[0]
             if owner is not None:
                 loaded.registrations[owner[0]] = tables.registrations[owner[0]]
         for person in needs.people:
@@ -118,9 +117,9 @@ class MemoryLedger(MemoryQueries):
     async def large_events(self, partition: int) -> list[str]:
         self._check_open()
         ranked = sorted(
-            (not row.event.has_pending_draw, -row.next_seat, event)
+            (not row.event.has_pending_draw, -row.next_ticket_number, event)
             for event, row in self._tables.events.items()
-            if row.next_seat > limits.LARGE_EVENT_TICKETS
+            if row.next_ticket_number > limits.LARGE_EVENT_TICKETS
             and row.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
             and partition_of(event) == partition
         )
@@ -290,8 +289,8 @@ class MemoryLedger(MemoryQueries):
         if row is None:
             return None
         pools = {key: Pool(pool.capacity, pool.taken) for key, pool in self._tables.pools_of(row.event)}
-        state = EventState(row.event, pools, row.next_seat, dict(row.code_uses))
-        state.load_occupancy(self._tables.spots.get(event_id, ()))
+        state = EventState(row.event, pools, row.next_ticket_number, dict(row.code_uses))
+        state.load_occupancy(self._tables.seats.get(event_id, ()))
         registrations = self._tables.registrations
         state.load_waitlisted(
             [

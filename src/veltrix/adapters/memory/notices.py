@@ -9,7 +9,6 @@ A job (`FanOut`) plans notices for everybody at an event. `notice_rows` explains
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import islice
 
 from veltrix.adapters.memory.deliveries import MemoryDeliveries
@@ -23,6 +22,7 @@ from veltrix.domain.circuit_breakers import (
     send_allowance,
     start_probe,
 )
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.lanes import Lane, lane_of
 from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE

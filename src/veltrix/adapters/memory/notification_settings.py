@@ -8,9 +8,9 @@ revision rises whenever an endpoint, secret or template changes, so that readers
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.settings import Endpoint, NoticeTemplate, SigningSecret, Suppression

@@ -1,8 +1,7 @@
 """Read-only queries on the in-memory ledger, which stores decisions on commands and the resulting state.
 
-The table `seats` holds tickets, `spots` holds reserved seats, and `category` is a ticket type. `arrival`
-numbers registrations in the order of their requests. Facts are numbered from 1 in each partition, by `seq`.
-Canonical rows have the same form in every ledger adapter, so that an audit can compare ledgers.
+`arrival` numbers registrations in the order of their requests. Facts are numbered from 1 in each partition,
+by `seq`. Canonical rows have the same form in every ledger adapter, so that an audit can compare ledgers.
 """
 
 from __future__ import annotations
@@ -126,7 +125,7 @@ class MemoryQueries:
 
     async def taken_seats(self, event: str) -> dict[str, int]:
         self._check_open()
-        return dict(self._tables.spots.get(event, {}))
+        return dict(self._tables.seats.get(event, {}))
 
     async def waiting_ahead(self, registration: Registration) -> int:
         self._check_open()
@@ -253,7 +252,7 @@ class MemoryQueries:
         history_rows = sum(
             len(partition.decisions) + len(partition.facts) for partition in tables.partitions.values()
         )
-        state_rows = len(tables.events) + len(tables.pools) + len(tables.registrations) + len(tables.seats)
+        state_rows = len(tables.events) + len(tables.pools) + len(tables.registrations) + len(tables.tickets)
         return len(tables.partitions) + history_rows + state_rows
 
     async def quarantined(self, partition: int) -> dict[int, str]:
@@ -284,9 +283,9 @@ class MemoryQueries:
     def _waiting_addons(self, event: str) -> dict[str, int]:
         registrations = self._tables.registrations
         return Counter(
-            ticket.category
+            ticket.ticket_type
             for registration_id in self._tables.waiting_for_addons.get(event, ())
-            for ticket in registrations[registration_id].seats
+            for ticket in registrations[registration_id].items
             if ticket_row_status(registrations[registration_id], ticket) == ADDON_WAITING
         )
 
@@ -317,7 +316,7 @@ def canonical_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
             _registration_row(tables.registration_partition[registration.id], registration),
         )
     yield from _ticket_rows(tables)
-    for event_id, seats in sorted(tables.spots.items()):
+    for event_id, seats in sorted(tables.seats.items()):
         for seat_key, ticket_number in sorted(seats.items()):
             yield "spots", (event_id, seat_key, ticket_number)
     for _, partition in sorted(tables.partitions.items()):
@@ -342,7 +341,7 @@ def _event_row(partition: int, row: EventRow) -> tuple[object, ...]:
         event.changed_ms,
         event.spec.effective_end_ms(),
         encode_stored_spec(event),
-        row.next_seat,
+        row.next_ticket_number,
         _canonical_encoder.encode(row.code_uses),
         event.reminded_ms,
     )
@@ -364,7 +363,7 @@ def _registration_row(partition: int, registration: Registration) -> tuple[objec
 
 
 def _ticket_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
-    for (event_id, number), (owner, ticket) in sorted(tables.seats.items(), key=lambda item: item[0]):
+    for (event_id, number), (owner, ticket) in sorted(tables.tickets.items(), key=lambda item: item[0]):
         status = ticket_row_status(tables.registrations[owner], ticket)
         yield (
             "seats",
@@ -373,7 +372,7 @@ def _ticket_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
                 number,
                 owner,
                 status,
-                ticket.category,
+                ticket.ticket_type,
                 ticket.price_minor,
                 ticket.currency,
                 ticket.holder,

@@ -67,9 +67,9 @@ class StagedBatch:
     pools: dict[tuple[str, str], PoolRecord | None] = field(default_factory=dict)
     """Maps (event id, pool key) to the new counts, or to None if the batch removes the pool."""
     registrations: dict[str, Registration] = field(default_factory=dict)
-    seats: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
+    tickets: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
     exclusive: dict[str, bool] = field(default_factory=dict)
-    spots: dict[str, dict[str, int]] = field(default_factory=dict)
+    seats: dict[str, dict[str, int]] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -84,7 +84,7 @@ class Tables:
     pools: dict[tuple[str, str], PoolRecord] = field(default_factory=dict)
     registrations: dict[str, Registration] = field(default_factory=dict)
     registration_partition: dict[str, int] = field(default_factory=dict)
-    seats: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
+    tickets: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
     """Maps (event id, ticket number) to (registration id, ticket)."""
     commands: dict[str, Decision] = field(default_factory=dict)
     arrivals: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
@@ -103,7 +103,7 @@ class Tables:
     """Maps (event id, person) to the id of that person's admitted exclusive registration."""
     hold_ends: dict[str, int] = field(default_factory=dict)
     """Maps a registration id to the time in ms at which its hold has lasted its full duration."""
-    spots: dict[str, dict[str, int]] = field(default_factory=dict)
+    seats: dict[str, dict[str, int]] = field(default_factory=dict)
     """Maps an event id and a seat key to the number of the ticket on that seat."""
 
     def check(self, changes: Changes) -> StagedBatch:
@@ -143,8 +143,8 @@ class Tables:
             self._unindex(registration.id)
         for registration in staged.registrations.values():
             self._index(registration, changes.partition, staged.exclusive[registration.id], now_ms)
+        self.tickets.update(staged.tickets)
         self.seats.update(staged.seats)
-        self.spots.update(staged.spots)
         for event, person, registration_id in guests_of(staged.registrations.values()):
             self.registrations_by_guest.setdefault((event, person), set()).add(registration_id)
         partition = self.partitions[changes.partition]
@@ -174,8 +174,8 @@ class Tables:
             pools=dict(self.pools),
             registrations=dict(self.registrations),
             registration_partition=self.registration_partition,
+            tickets=dict(self.tickets),
             seats=dict(self.seats),
-            spots=dict(self.spots),
         )
 
     def _check_commands(self, decisions: Iterable[Decision]) -> None:
@@ -199,7 +199,7 @@ class Tables:
             if owner not in (None, event.id):
                 raise Rejected(f"slug {event.spec.slug!r} of {event.organizer} belongs to event {owner}")
             slugs[key] = event.id
-            staged.events[event.id] = EventRow(event, row.next_seat, dict(row.code_uses))
+            staged.events[event.id] = EventRow(event, row.next_ticket_number, dict(row.code_uses))
 
     def _stage_pools(self, staged: StagedBatch, changes: Changes) -> None:
         for key in changes.pools_removed:
@@ -254,28 +254,28 @@ class Tables:
 
     def _stage_reserved_seats(self, staged: StagedBatch, changes: Changes) -> None:
         for event, seat_key, ticket_number in occupied_seat_rows(changes):
-            if event not in staged.spots:
-                stored = self.spots.get(event, {}).items()
-                staged.spots[event] = {
+            if event not in staged.seats:
+                stored = self.seats.get(event, {}).items()
+                staged.seats[event] = {
                     key: seated_ticket
                     for key, seated_ticket in stored
-                    if (event, seated_ticket) not in staged.seats
+                    if (event, seated_ticket) not in staged.tickets
                 }
             if (
                 seat_key is not None
-                and staged.spots[event].setdefault(seat_key, ticket_number) != ticket_number
+                and staged.seats[event].setdefault(seat_key, ticket_number) != ticket_number
             ):
                 raise Rejected(f"spot {seat_key!r} of {event} has two tickets")
 
     def _stage_tickets(self, staged: StagedBatch, registration: Registration) -> None:
-        if len({ticket.number for ticket in registration.seats}) != len(registration.seats):
+        if len({ticket.number for ticket in registration.items}) != len(registration.items):
             raise Rejected(f"registration {registration.id} has a seat number twice")
-        for ticket in registration.seats:
+        for ticket in registration.items:
             key = registration.event, ticket.number
-            owner = staged.seats.get(key) or self.seats.get(key)
+            owner = staged.tickets.get(key) or self.tickets.get(key)
             if owner is not None and owner[0] != registration.id:
                 raise Rejected(f"seat {ticket.number} of {registration.event} belongs to {owner[0]}")
-            staged.seats[key] = registration.id, ticket
+            staged.tickets[key] = registration.id, ticket
 
     def _one_per_email(self, event: str, staged: StagedBatch, changes: Changes) -> bool:
         """Whether the event allowed only one registration for each e-mail address during the whole batch."""

@@ -88,7 +88,7 @@ def commit_parameters(changes: Changes, stored_events: Mapping[str, Event], now_
         _all_ticket_rows(changed),
         [event for event in one_per_email if event not in stored_events],
         [event_row(row.event) for row in changes.events if stored_events.get(row.event.id) is not row.event],
-        [(row.event.id, row.next_seat, encode_json(row.code_uses)) for row in changes.events],
+        [(row.event.id, row.next_ticket_number, encode_json(row.code_uses)) for row in changes.events],
         [(row.event, row.pool, row.capacity, row.taken) for row in changes.pools],
         [(event, pool, None, None) for event, pool in changes.pools_removed],
     ]

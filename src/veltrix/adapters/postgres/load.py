@@ -1,8 +1,8 @@
 """Loads the state that is needed to decide a batch of commands, with one query for each kind of row.
 
 The queries need no common snapshot, because only the caller, which owns the log partition, changes these
-rows. `seats` are tickets, `person` is a keyed hash that identifies a person, `arrival` orders registrations
-by request, and entries are the registrations in a lottery draw.
+rows. `person` is a keyed hash that identifies a person, `arrival` orders registrations by request, and
+entries are the registrations in a lottery draw.
 """
 
 from __future__ import annotations
@@ -99,12 +99,12 @@ async def load_batch(fetch: _Fetch, needs: RequiredKeys) -> LoadedState:
         organizers, slugs = zip(*needs.slugs, strict=True)
         for organizer, slug, event in await fetch(_SLUGS, organizers, slugs):
             loaded.slugs[organizer, slug] = event
-    if needs.seats:
-        loaded.seat_owners.update(dict.fromkeys(needs.seats))
-        events, numbers = zip(*needs.seats, strict=True)
+    if needs.ticket_numbers:
+        loaded.ticket_owners.update(dict.fromkeys(needs.ticket_numbers))
+        events, numbers = zip(*needs.ticket_numbers, strict=True)
         for event, number, owner in await fetch(_TICKETS, events, numbers):
-            loaded.seat_owners[event, number] = owner
-    owners = {owner for owner in loaded.seat_owners.values() if owner is not None}
+            loaded.ticket_owners[event, number] = owner
+    owners = {owner for owner in loaded.ticket_owners.values() if owner is not None}
     registration_ids = needs.registrations | owners
     if registration_ids:
         loaded.registrations.update(dict.fromkeys(registration_ids))

@@ -1,7 +1,6 @@
 """Read-only queries on the PostgreSQL ledger, which stores decisions on commands and the resulting state.
 
-The table `seats` holds tickets, `spots` holds reserved seats, and `category` is a ticket type. A
-registration's `snapshot` is its JSON, and `arrival` orders registrations by request. Facts are numbered by
+A registration's `snapshot` is its JSON, and `arrival` orders registrations by request. Facts are numbered by
 `seq` in each log partition. The ports `Queries` and `LedgerRows` document the methods.
 """
 

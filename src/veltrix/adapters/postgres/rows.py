@@ -1,7 +1,6 @@
 """Converts between domain objects and the rows of the PostgreSQL schema `ledger`.
 
 A decision is the stored outcome of one command, and a head is the owner and progress of a log partition.
-`registration.seats` holds tickets, and `ticket.category` is the ticket type.
 """
 
 from __future__ import annotations
@@ -105,7 +104,7 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
     status: str = registration.status._value_  # `value` is a descriptor and many times slower
     hold_duration_ms = None if deadline_ms is None else deadline_ms - registration.changed_ms
     active_tickets = 0
-    for ticket in registration.seats:
+    for ticket in registration.items:
         active_tickets += ticket.active and ticket.addon is UNSET
     return (
         registration.id,
@@ -131,13 +130,13 @@ def ticket_rows(registration: Registration) -> list[tuple[Any, ...]]:
             ticket.number,
             registration.id,
             status if ticket.active and ticket.addon is UNSET else ticket_row_status(registration, ticket),
-            ticket.category,
+            ticket.ticket_type,
             ticket.price_minor,
             ticket.currency,
             ticket.holder,
             ticket.checked_in_ms,
         )
-        for ticket in registration.seats
+        for ticket in registration.items
     ]
 
 

@@ -51,7 +51,9 @@ class PostgresSamples:
         if row is None:
             return None
         pools = {pool: PoolNumbers(*numbers) for pool, numbers in json.loads(row[1] or "{}").items()}
-        pools_by_type = {ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).categories}
+        pools_by_type = {
+            ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).ticket_types
+        }
         return Balance(event, pools, json.loads(row[2] or "{}"), pools_by_type)
 
     async def decisions(self, partition: int, most: int) -> Run | None:

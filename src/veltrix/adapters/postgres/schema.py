@@ -10,8 +10,8 @@ from veltrix.adapters.postgres.errors import port_error
 from veltrix.adapters.postgres.migrator import pending_changes
 from veltrix.adapters.postgres.settings import PostgresSettings
 
-# With these constraints and indexes, no bug can oversell, give a ticket (`seat`) to two registrations, give a
-# reserved seat (`spot`) to two tickets, or decide a command twice.
+# With these constraints and indexes, no bug can oversell, give a ticket to two registrations, give a reserved
+# seat to two tickets, or decide a command twice.
 REQUIRED_CONSTRAINTS: Final = (
     "never_oversold",
     "no_negative_capacity",

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 from typing import Any, Final
 
 from msgspec import json
 
 from veltrix.adapters.sql.derived import DerivedStore, chunks, insert_rows
 from veltrix.adapters.sql.tables import Run, placeholders
+from veltrix.domain.values import replace
 from veltrix.ports.journal import Cursor
 from veltrix.ports.order_rows import (
     EventChanges,

@@ -11,7 +11,6 @@ and trigger belong to the connection and are not stored in the file.
 The last row has the batch's common values as JSON in `head`. Each other row holds one decision, one fact, one
 registration and one ticket; they are unrelated and share rows only to need fewer of them. `NONE` fills gaps.
 These values are bound parameters, because extracting them from JSON costs SQLite as much as all the rest.
-The table `seats` holds tickets, and `spots` holds reserved seats.
 
 The table always has a row 0, which the last row of a batch replaces. That is an UPDATE, so a trigger on
 UPDATE fires once, when all rows are there. A trigger on INSERT would fire for each row, and SQLite would copy
@@ -269,9 +268,9 @@ def _header_json(changes: Changes, stored_events: Mapping[str, Event], has_dupli
         "last_hash": changes.last_hash,
         "fault": find_inconsistency(changes),
         "events": [_event(changes.partition, event) for event in changed],
-        "counters": [(row.event.id, row.next_seat, row.code_uses) for row in changes.events],
+        "counters": [(row.event.id, row.next_ticket_number, row.code_uses) for row in changes.events],
         "registrations": len(changes.registrations),
-        "seats": sum([len(registration.seats) for registration in changes.registrations]),
+        "seats": sum([len(registration.items) for registration in changes.registrations]),
         "pools_removed": changes.pools_removed,
         "pools": [(pool.event, pool.pool, pool.capacity, pool.taken) for pool in changes.pools],
         "event_ids": list({registration.event for registration in changes.registrations}),
@@ -359,7 +358,7 @@ def _registration_rows(
                 registration.arrival,
                 str(registration.status),
                 registration.person,
-                len([1 for ticket in registration.seats if ticket.active and ticket.addon is UNSET]),
+                len([1 for ticket in registration.items if ticket.active and ticket.addon is UNSET]),
                 registration.hold_number,
                 NONE if deadline_ms is None else deadline_ms,
                 ends_ms,
@@ -379,14 +378,14 @@ def _ticket_rows(changes: Changes) -> list[tuple[Any, ...]]:
             TICKET_ROW_STATUSES[registration.status]
             if ticket.active and ticket.addon is UNSET
             else ticket_row_status(registration, ticket),
-            ticket.category,
+            ticket.ticket_type,
             ticket.price_minor,
             ticket.currency,
             ticket.holder,
             NONE if ticket.checked_in_ms is None else ticket.checked_in_ms,
         )
         for registration in changes.registrations
-        for ticket in registration.seats
+        for ticket in registration.items
     ]
 
 
@@ -412,7 +411,7 @@ def find_inconsistency(changes: Changes) -> str:
     if len(set(commands)) != len(commands):
         return "a command has two first decisions"
     for registration in changes.registrations:
-        tickets = registration.seats
+        tickets = registration.items
         if len(tickets) > 1 and len({ticket.number for ticket in tickets}) != len(tickets):
             return f"registration {registration.id} has a seat number twice"
     return ""

@@ -1,8 +1,8 @@
 """Loads the state that is needed to decide a batch of commands, with one query for each kind of row.
 
 `RequiredKeys` lists what to load, and `LoadedState` receives it. A decision is the stored outcome of a
-command. In the tables, `seats` are tickets, `person` is a keyed hash that identifies a person, `arrival`
-orders registrations by request, and `snapshot` is a whole serialized registration.
+command. In the tables, `person` is a keyed hash that identifies a person, `arrival` orders registrations by
+request, and `snapshot` is a whole serialized registration.
 """
 
 from __future__ import annotations
@@ -86,12 +86,12 @@ def load_batch(
     loaded.decided.update(first_decisions(connection, commands, key_filters))
     if needs.people:
         _load_people(connection, needs.people, loaded, key_filters)
-    for event, number in needs.seats:
+    for event, number in needs.ticket_numbers:
         row = connection.execute(
             "SELECT registration FROM seats WHERE event = ? AND number = ?", (event, number)
         ).fetchone()
-        loaded.seat_owners[event, number] = None if row is None else row[0]
-    owners = {owner for owner in loaded.seat_owners.values() if owner is not None}
+        loaded.ticket_owners[event, number] = None if row is None else row[0]
+    owners = {owner for owner in loaded.ticket_owners.values() if owner is not None}
     registration_ids = needs.registrations | owners
     if registration_ids:
         loaded.registrations.update(dict.fromkeys(registration_ids))

@@ -4,9 +4,9 @@ The ledger also holds a decision (the outcome) for each command, the facts that 
 partition's head (how far its log is processed). Decisions are indexed by command and by person in batches
 (`decision_index.py`), so those lookups combine the indexed blocks with the newest, unindexed decisions.
 
-In the SQL, `seats` holds tickets, `spots` their reserved seats, and `category` is a ticket type. `person` is
-a keyed hash, and `arrival` numbers registrations in the order of their requests. A decision's `subject` is
-the registration or event that it concerns. CROSS JOIN makes SQLite read the tables in the written order.
+`person` is a keyed hash, and `arrival` numbers registrations in the order of their requests. A decision's
+`subject` is the registration or event that it concerns. CROSS JOIN makes SQLite read the tables in the
+written order.
 
 The id of a decision or fact packs two numbers: `partition << PARTITION_SHIFT | number`, where `number` is the
 decision's log offset or the fact's sequence number. `id & NUMBER_MASK` extracts that number.

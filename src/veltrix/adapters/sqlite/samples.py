@@ -1,8 +1,7 @@
 """Reads samples of the ledger (the authoritative database) so that its invariants can be checked.
 
-A `Balance` compares an event's capacity counters with its tickets (table `seats`) by ticket type
-(`category`). A `Run` summarizes a range of consecutively numbered rows, to reveal gaps. Reads use their own
-connection and thread.
+A `Balance` compares an event's capacity counters with its tickets (table `seats`) by ticket type. A `Run`
+summarizes a range of consecutively numbered rows, to reveal gaps. Reads use their own connection and thread.
 """
 
 from __future__ import annotations
@@ -107,7 +106,7 @@ def _balance(connection: sqlite3.Connection, event: str) -> Balance | None:
         event,
         pools,
         tickets,
-        {ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).categories},
+        {ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).ticket_types},
     )
 
 

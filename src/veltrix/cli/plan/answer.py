@@ -13,7 +13,7 @@ import signal
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import AsyncExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -27,6 +27,7 @@ from veltrix.cli.common.output import console, warn
 from veltrix.cli.common.stores import store_exists
 from veltrix.config import Config
 from veltrix.domain.mail.budget import UNLIMITED
+from veltrix.domain.values import replace
 from veltrix.features.planning.events import load_arrival_pattern, situation_of
 from veltrix.features.planning.inputs import (
     CLUSTER_PARTITIONS,

@@ -8,7 +8,7 @@ If Ada transfers the ticket to Ben, the account stays the same one, but Ben gets
 Each payment names its payer's order, so that Ada's €10 never pay for something that Ben adds.
 
 An account holds only the current state, and `journal.py` derives the history. Amounts are in minor currency
-units, such as cents. Fields named `seat` hold a ticket's number.
+units, such as cents.
 
 The `array_like` types cannot get new fields: even a default is serialized, so replaying an existing command
 log would give different bytes. Add a field to `Account` instead, which omits defaults.
@@ -72,11 +72,11 @@ Rates = tuple[tuple[int, int], ...]
 class TicketCharge(Struct, frozen=True, array_like=True, gc=False):
     """The amount that an order is charged for a ticket. `pot` is the kind: price, fee or undecided."""
 
-    seat: int
+    ticket_number: int
     order: str
     pot: Pot
     amount_minor: int
-    category: str
+    ticket_type: str
     rates: Rates
 
 
@@ -85,7 +85,7 @@ class LapsedPrice(Struct, frozen=True, array_like=True, gc=False):
     cancelled.
     """
 
-    seat: int
+    ticket_number: int
     order: str
     amount_minor: int
 
@@ -93,13 +93,13 @@ class LapsedPrice(Struct, frozen=True, array_like=True, gc=False):
 class Funds(Struct, frozen=True, array_like=True, gc=False):
     """A part of one payment, in one pot of one order.
 
-    `seat` is the ticket that the money pays or once paid for; 0 if it never paid for any, and so is not a
-    sale. `refund` is the id of the refund that is returning the money, or failed to.
+    `ticket_number` is the ticket that the money pays or once paid for; 0 if it never paid for any, and so is
+    not a sale. `refund` is the id of the refund that is returning the money, or failed to.
     """
 
     payment: str
     pot: Pot
-    seat: int
+    ticket_number: int
     order: str
     refund: str
     amount_minor: int
@@ -227,14 +227,15 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         test_paid_minor = Counter[tuple[int, str, Pot]]()
         for funds in self.funds:
             if funds.payment in test_ids:
-                test_paid_minor[funds.seat, funds.order, funds.pot] += funds.amount_minor
+                test_paid_minor[funds.ticket_number, funds.order, funds.pot] += funds.amount_minor
         return replace(
             self,
             charges=tuple(
                 replace(charge, amount_minor=rest_minor)
                 for charge in self.charges
                 if (
-                    rest_minor := charge.amount_minor - test_paid_minor[charge.seat, charge.order, charge.pot]
+                    rest_minor := charge.amount_minor
+                    - test_paid_minor[charge.ticket_number, charge.order, charge.pot]
                 )
                 > 0
             ),
@@ -280,7 +281,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
             for funds in self.funds
             if funds.pot is Pot.UNDECIDED
             and funds.payment not in holder_payment_ids
-            and (not funds.seat or funds.seat in ticket_numbers)
+            and (not funds.ticket_number or funds.ticket_number in ticket_numbers)
         ]
 
     def _current_holder_payment_ids(self) -> set[str]:

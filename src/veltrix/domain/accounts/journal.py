@@ -9,7 +9,7 @@ To find these entries, `_changes` computes the differences (`OUTSIDE` -60, `PRIC
 `_pair_sides` matches the losses with the gains.
 
 A registration's rows add up to its account without test payments. Rows never change, and hold no names or
-free text; a correction is a new row. `seat` is a ticket's number, and `tax_bp` a VAT rate in basis points.
+free text; a correction is a new row. `tax_bp` is a VAT rate in basis points.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ class Charge(Struct, frozen=True, array_like=True, gc=False):
     """
 
     order: str
-    seat: int
-    category: str
+    ticket_number: int
+    ticket_type: str
     pot: Pot
     tax_bp: int
     amount_minor: int
@@ -96,9 +96,9 @@ class Entry(Struct, frozen=True, array_like=True, gc=False):
     """The refund's method if the entry belongs to a refund, otherwise the payment's method."""
     amount_minor: int
     from_pot: Pot
-    from_seat: int
+    from_ticket: int
     to_pot: Pot
-    to_seat: int
+    to_ticket: int
     day: str
     """The local date on which the money moved."""
     refund: str = ""
@@ -150,7 +150,7 @@ class _Side(NamedTuple):
     """A place that money leaves or enters: the origin or the target of an entry."""
 
     pot: Pot
-    seat: int = 0
+    ticket_number: int = 0
     order: str = ""
     """Empty for a side outside the account, such as the payer."""
     kind: EntryKind = EntryKind.ALLOCATION
@@ -171,7 +171,7 @@ def charges_between(before: Account, after: Account, today: str) -> tuple[Charge
     for sign, account in ((-1, before), (1, after)):
         for charge in account.charges:
             for tax_bp, amount_minor in split_proportionally(charge.amount_minor, dict(charge.rates)).items():
-                key = charge.order, charge.seat, charge.category, charge.pot, tax_bp
+                key = charge.order, charge.ticket_number, charge.ticket_type, charge.pot, tax_bp
                 changes[key] = changes.get(key, 0) + sign * amount_minor
     return tuple(Charge(*key, amount_minor, today) for key, amount_minor in changes.items() if amount_minor)
 
@@ -198,7 +198,7 @@ def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Itera
     outside = _Side(Pot.OUTSIDE, kind=EntryKind.REVERSAL)
     for funds in account.funds:
         if funds.payment in test_ids:
-            origin = _Side(funds.pot, funds.seat, funds.order)
+            origin = _Side(funds.pot, funds.ticket_number, funds.order)
             yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
     # Reverse their chargebacks too, except for the part that funds have already offset.
     reversed_disputes = tuple(
@@ -244,7 +244,9 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
             changes.setdefault(payment.id, Counter())
             arrived_by_payment[payment.id] += sign * payment.arrived_minor
         for funds in account.funds:
-            changes[funds.payment][_Side(funds.pot, funds.seat, funds.order)] += sign * funds.amount_minor
+            changes[funds.payment][_Side(funds.pot, funds.ticket_number, funds.order)] += (
+                sign * funds.amount_minor
+            )
         for dispute in account.disputes:
             changes[dispute.payment][_CHARGEBACK_OFFSET] += sign * dispute.offset_minor
         for refund in account.refunds:
@@ -268,7 +270,9 @@ def _pair_sides(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
     targets = [side for side, change_minor in sides.items() if change_minor > 0]
     pairs = [(origin, target) for origin in origins for target in targets]
     # False sorts first, so pairs within one ticket are matched before all others.
-    for origin, target in sorted(pairs, key=lambda pair: not pair[0].seat or pair[0].seat != pair[1].seat):
+    for origin, target in sorted(
+        pairs, key=lambda pair: not pair[0].ticket_number or pair[0].ticket_number != pair[1].ticket_number
+    ):
         if amount_minor := min(-sides[origin], sides[target]):
             sides[origin] += amount_minor
             sides[target] -= amount_minor
@@ -299,9 +303,9 @@ def _entries(
         source=payment.source if refund is None else refund.source,
         amount_minor=amount_minor,
         from_pot=origin.pot,
-        from_seat=origin.seat,
+        from_ticket=origin.ticket_number,
         to_pot=target.pot,
-        to_seat=target.seat,
+        to_ticket=target.ticket_number,
         day=day or today,
         refund="" if refund is None else refund.id,
     )

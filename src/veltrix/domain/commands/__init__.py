@@ -2,12 +2,11 @@
 
 When Ada orders two tickets, the web service appends a `Register` command, wrapped in an `Envelope`, to the
 command log. `veltrix.domain.decider` reads the log in order and accepts or refuses each command. It never
-sees personal data: `box` holds Ada's data encrypted, and `person` is a keyed hash of her e-mail address. Its
-clock, "log time", comes from the log's timestamps, so that a replay gives the same results.
+sees personal data: `payload` holds Ada's data encrypted, and `person` is a keyed hash of her e-mail address.
+Its clock, "log time", comes from the log's timestamps, so that a replay gives the same results.
 
-Old logs must stay readable, so fields keep their first names: `seat` is a ticket's number, `category` a
-ticket type, and `spot` a reserved seat. Fields that were added later default to `UNSET`, which is not
-written. "Since rules 11" means that versions of the business rules before 11 ignore the field.
+Fields that were added later default to `UNSET`, which is not written. "Since rules 11" means that versions of
+the business rules before 11 ignore the field.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType, field
 
 from veltrix.domain.accounts.account import Handover, MoneySource
 from veltrix.domain.commands.money import BeginRefund as BeginRefund
@@ -53,8 +52,7 @@ class Actor(StrEnum):
     SYSTEM = "system"
 
 
-@dataclass(frozen=True, slots=True)
-class CreateEvent:
+class CreateEvent(Struct, frozen=True):
     """Create an event as a draft."""
 
     spec: EventSpec
@@ -62,8 +60,7 @@ class CreateEvent:
     """The id of the vault key for the event's keyed hashes, such as those of e-mail addresses."""
 
 
-@dataclass(frozen=True, slots=True)
-class Rescheduling:
+class Rescheduling(Struct, frozen=True):
     """Options for applying a new event time to existing registrations."""
 
     revalidates: bool
@@ -72,8 +69,7 @@ class Rescheduling:
     """Whether an ended event becomes open for registration. Otherwise it becomes closed."""
 
 
-@dataclass(frozen=True, slots=True)
-class FollowEvent:
+class FollowEvent(Struct, frozen=True):
     """Apply the event's last `Rescheduling` to a registration. The command is idempotent.
 
     `event_version` only distinguishes the commands of several reschedulings.
@@ -83,8 +79,7 @@ class FollowEvent:
     event_version: int
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeEvent:
+class ChangeEvent(Struct, frozen=True):
     """Replace the specification, if the event still has version `if_version`.
 
     A new time or place is announced with the `note`, unless the change is `silent`.
@@ -103,41 +98,34 @@ class ChangeEvent:
     """The partition's next fact when the sender found no order of the ticket types that get new pools."""
 
 
-@dataclass(frozen=True, slots=True)
-class OpenEvent:
+class OpenEvent(Struct, frozen=True):
     """Publish a draft, or reopen a closed event."""
 
 
-@dataclass(frozen=True, slots=True)
-class CloseEvent:
+class CloseEvent(Struct, frozen=True):
     """Stop accepting registrations."""
 
 
-@dataclass(frozen=True, slots=True)
-class CancelEvent:
+class CancelEvent(Struct, frozen=True):
     """Cancel the event. This is a single fact, however many registrations there are."""
 
     postponed_ms: int | UnsetType = UNSET
     """For an event that earlier rules have cancelled: the time of the postponement that they forgot."""
 
 
-@dataclass(frozen=True, slots=True)
-class EndEvent:
+class EndEvent(Struct, frozen=True):
     """Mark the event as over; refused while log time is before its end."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeleteEvent:
+class DeleteEvent(Struct, frozen=True):
     """Delete a draft or a cancelled event that nobody registered for. Its slug is free again."""
 
 
-@dataclass(frozen=True, slots=True)
-class Remind:
+class Remind(Struct, frozen=True):
     """Remind all attendees. Does nothing unless a reminder is due and its event or day has not begun."""
 
 
-@dataclass(frozen=True, slots=True)
-class MoveDay:
+class MoveDay(Struct, frozen=True):
     """Change the local start and end of one day of a multi-day event. `day` is the day's key."""
 
     day: str
@@ -145,40 +133,35 @@ class MoveDay:
     ends_local: str
 
 
-@dataclass(frozen=True, slots=True)
-class CancelDay:
+class CancelDay(Struct, frozen=True):
     """Cancel one day of the event. With `refund`, existing tickets are reduced by that day's share."""
 
     day: str
     refund: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class RefundDay:
+class RefundDay(Struct, frozen=True):
     """Take the share of a cancelled day off a registration's prices. Does nothing the second time."""
 
     registration: str
     day: str
 
 
-@dataclass(frozen=True, slots=True)
-class ChosenAddOn:
-    """An add-on for the ticket at index `seat` of `Register.categories`."""
+class ChosenAddOn(Struct, frozen=True):
+    """An add-on for the ticket at index `ticket_number` of `Register.ticket_types`."""
 
-    seat: int
-    category: str
+    ticket_number: int = field(name="seat")
+    ticket_type: str = field(name="category")
 
 
-@dataclass(frozen=True, slots=True)
-class Guest:
+class Guest(Struct, frozen=True):
     """An attendee with their own e-mail address: its keyed hash, and their encrypted data."""
 
     person: str
-    box: EncryptedPayload
+    payload: EncryptedPayload = field(name="box")
 
 
-@dataclass(frozen=True, slots=True)
-class Invited:
+class Invited(Struct, frozen=True):
     """An invitation whose link the sender of the command has verified. `number` is unique in the event.
 
     Accepting the invitation ends the invitee's `applications` (registration ids) if they are still open.
@@ -189,16 +172,15 @@ class Invited:
     applications: tuple[str, ...] = ()
 
 
-@dataclass(slots=True)
-class Register:
-    """Register for one ticket of each type in `categories`: all of them or none.
+class Register(Struct):
+    """Register for one ticket of each type in `ticket_types`: all of them or none.
 
     `addons` are decided individually.
     """
 
     person: str
-    box: EncryptedPayload
-    categories: tuple[str, ...]
+    payload: EncryptedPayload = field(name="box")
+    ticket_types: tuple[str, ...] = field(name="categories")
     form_version: int
     access_code: str | None = None
     source: Source = Source.PUBLIC
@@ -239,7 +221,7 @@ class Register:
     """The amount paid outside Veltrix: a partial payment for a pay-later order, otherwise the total."""
     slots: tuple[str | None, ...] | UnsetType = UNSET
     """The time slot of each ticket, followed by that of each add-on."""
-    spots: tuple[str | None, ...] | UnsetType = UNSET
+    seats: tuple[str | None, ...] | UnsetType = field(default=UNSET, name="spots")
     """The requested seat of each ticket. Requests apply only if the tickets are seated immediately."""
     while_closed: bool | UnsetType = UNSET
     """Lets an organizer register somebody while the sale is closed, such as a buyer lost in a restore."""
@@ -247,8 +229,7 @@ class Register:
     """In a rebooking, the indexes of the `guests` who received their ticket by a ticket transfer."""
 
 
-@dataclass(frozen=True, slots=True)
-class Approve:
+class Approve(Struct, frozen=True):
     """Give an application its seats, or a position at the end of the waitlist.
 
     For a previously declined application, `declined_person` is its contact, whose limits are checked again.
@@ -258,17 +239,15 @@ class Approve:
     declined_person: str | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class Decline:
-    """End an application. `box` replaces the data of its contact, `person`, to add the organizer's note."""
+class Decline(Struct, frozen=True):
+    """End an application. `payload` replaces the data of its contact, `person`, to add a note."""
 
     registration: str
     person: str
-    box: EncryptedPayload | None = None
+    payload: EncryptedPayload | None = field(default=None, name="box")
 
 
-@dataclass(frozen=True, slots=True)
-class VerifyEntry:
+class VerifyEntry(Struct, frozen=True):
     """Enter an unverified registration of `person` into the draw, the event's ticket lottery.
 
     The sender has checked the mailed confirmation code. `mailbox` is the hash of the confirmed mailbox.
@@ -279,13 +258,11 @@ class VerifyEntry:
     mailbox: str
 
 
-@dataclass(frozen=True, slots=True)
-class CloseDraw:
+class CloseDraw(Struct, frozen=True):
     """Freeze the draw's list of entries. Refused before the draw's closing time."""
 
 
-@dataclass(frozen=True, slots=True)
-class FixRound:
+class FixRound(Struct, frozen=True):
     """Choose the round of the public randomness beacon that decides a closed draw.
 
     `latest_round` is the newest round reported by a beacon relay; the sender has verified it.
@@ -294,18 +271,15 @@ class FixRound:
     latest_round: int
 
 
-@dataclass(frozen=True, slots=True)
-class ConfirmPublication:
+class ConfirmPublication(Struct, frozen=True):
     """Record that the sender has seen the list's hash and the beacon round on the public proof."""
 
 
-@dataclass(frozen=True, slots=True)
-class GiveUpBeacon:
+class GiveUpBeacon(Struct, frozen=True):
     """Run the draw from its secret alone, because the public randomness beacon's round is overdue."""
 
 
-@dataclass(frozen=True, slots=True)
-class RevealDraw:
+class RevealDraw(Struct, frozen=True):
     """Publish the secret and the beacon signature that determine the draw's ranking.
 
     The sender has verified that `signature` belongs to the chosen beacon round.
@@ -315,8 +289,7 @@ class RevealDraw:
     signature: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class ConfirmHold:
+class ConfirmHold(Struct, frozen=True):
     """Confirm a registration whose seats were only held, that is, reserved until a deadline."""
 
     registration: str
@@ -329,8 +302,7 @@ class ConfirmHold:
     """
 
 
-@dataclass(frozen=True, slots=True)
-class ExtendHold:
+class ExtendHold(Struct, frozen=True):
     """Make an active hold last until `ttl_s` seconds from now.
 
     `after_restore` suppresses the notice, because the buyer may have paid since the restored backup was made.
@@ -341,27 +313,24 @@ class ExtendHold:
     after_restore: bool | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class ReleaseHold:
+class ReleaseHold(Struct, frozen=True):
     """Release the seats of a held registration."""
 
     registration: str
 
 
-@dataclass(frozen=True, slots=True)
-class ExpireHold:
+class ExpireHold(Struct, frozen=True):
     """End hold number `hold_number`. Does nothing if that hold is no longer active."""
 
     registration: str
     hold_number: int
 
 
-@dataclass(frozen=True, slots=True)
-class Cancel:
-    """Cancel a registration, or only the ticket with the number `seat`."""
+class Cancel(Struct, frozen=True):
+    """Cancel a registration, or only one of its tickets."""
 
     registration: str
-    seat: int | None = None
+    ticket_number: int | None = field(default=None, name="seat")
     moved: bool | UnsetType = UNSET
     """Whether the person is rebooking to another occurrence of the series."""
     fee_minor: int | UnsetType = UNSET
@@ -375,45 +344,42 @@ class Cancel:
     returned: bool | UnsetType = UNSET
     """The buyer returns the ticket at the box office, which costs the same as cancelling it online."""
     together: tuple[int, ...] | UnsetType = UNSET
-    """Further tickets that are cancelled with `seat`: all of them, or none."""
+    """Further tickets that are cancelled with `ticket_number`: all of them, or none."""
 
 
-@dataclass(frozen=True, slots=True)
-class Move:
+class Move(Struct, frozen=True):
     """Change a ticket's type, at the new type's price.
 
     `origin` is supplied for a registration that has none because it was free.
     """
 
     registration: str
-    seat: int
-    category: str
+    ticket_number: int = field(name="seat")
+    ticket_type: str = field(name="category")
     origin: Origin | UnsetType = UNSET
     slot: str | UnsetType = UNSET
     """The new time slot. The price stays if the ticket type does."""
     together: tuple[int, ...] | UnsetType = UNSET
     """Further tickets that move to the same slot and keep their types: all of them, or none."""
-    whole_category: bool | UnsetType = UNSET
+    whole_type: bool | UnsetType = field(default=UNSET, name="whole_category")
     """Whether the organizer also changes the order's other tickets of the same type."""
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeSeats:
-    """Give the tickets with the numbers `seats` these `spots`, each within its pool: all of them, or none."""
+class ChangeSeats(Struct, frozen=True):
+    """Give these tickets these `seats`, each within its pool: all of them, or none."""
 
     registration: str
-    seats: tuple[int, ...]
-    spots: tuple[str, ...]
+    ticket_numbers: tuple[int, ...] = field(name="seats")
+    seats: tuple[str, ...] = field(name="spots")
 
 
-@dataclass(frozen=True, slots=True)
-class Transfer:
+class Transfer(Struct, frozen=True):
     """Transfer a registration or one ticket to another person, invalidating the old link and ticket codes."""
 
     registration: str
     person: str
-    box: EncryptedPayload
-    seat: int | None = None
+    payload: EncryptedPayload = field(name="box")
+    ticket_number: int | None = field(default=None, name="seat")
     corrects: bool | UnsetType = UNSET
     """Whether this only corrects the same person's e-mail address."""
     friends: tuple[int, ...] | UnsetType = UNSET
@@ -435,23 +401,21 @@ class DataDifference(StrEnum):
     PRIVATE = "private"
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeAnswers:
+class ChangeAnswers(Struct, frozen=True):
     """Replace the personal data of a registration. It stays with the same person."""
 
     registration: str
     person: str
-    box: EncryptedPayload
+    payload: EncryptedPayload = field(name="box")
     form_version: int
     difference: DataDifference | UnsetType = UNSET
     """The sender's comparison, because the decider cannot read the data."""
 
 
-@dataclass(frozen=True, slots=True)
-class CheckIn:
-    """Check in the ticket with the number `seat`, or undo its check-in."""
+class CheckIn(Struct, frozen=True):
+    """Check in a ticket, or undo its check-in."""
 
-    seat: int
+    ticket_number: int = field(name="seat")
     holder: int
     """The transfer counter for which the scanned code was signed; see `Envelope.holder`."""
     scan_id: str
@@ -463,8 +427,7 @@ class CheckIn:
     """The id of the door staff's device."""
 
 
-@dataclass(frozen=True, slots=True)
-class ErasePerson:
+class ErasePerson(Struct, frozen=True):
     """Destroy all encryption keys of a person in this event. Decisions remain, but the data is unreadable."""
 
     person: str
@@ -472,24 +435,22 @@ class ErasePerson:
     """Their open applications, which are withdrawn."""
 
 
-@dataclass(slots=True)
-class RemoveAttendee:
+class RemoveAttendee(Struct):
     """Replace a registration's personal data with a version that lacks an attendee, the answers or a consent.
 
-    `person` is the contact. With `seat`, the data is that of the ticket's own holder; with `order`, that of a
-    former holder. The old key is destroyed once it is attributed to an erased person.
+    `person` is the contact. With `ticket_number`, the data is that of the ticket's own holder; with `order`,
+    that of a former holder. The old key is destroyed once it is attributed to an erased person.
     """
 
     registration: str
     person: str
-    box: EncryptedPayload
-    seat: int | UnsetType = UNSET
+    payload: EncryptedPayload = field(name="box")
+    ticket_number: int | UnsetType = field(default=UNSET, name="seat")
     order: str | UnsetType = UNSET
     withdraws_consent: bool | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class AttributeKey:
+class AttributeKey(Struct, frozen=True):
     """Link an encryption key to `person`, so that erasing the person destroys the key."""
 
     person: str
@@ -500,55 +461,50 @@ class AttributeKey:
     """Whether all the data is this person's, so that the key may be destroyed while still in use."""
 
 
-@dataclass(frozen=True, slots=True)
-class ChooseAddOn:
-    """Add an add-on to a ticket: `seat` is the ticket's number."""
+class ChooseAddOn(Struct, frozen=True):
+    """Add an add-on to a ticket."""
 
     registration: str
-    seat: int
-    category: str
+    ticket_number: int = field(name="seat")
+    ticket_type: str = field(name="category")
     slot: str | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class Allowance:
+class Allowance(Struct, frozen=True):
     """How many companions the invitation of `person` allows. The sender of the command has looked it up."""
 
     person: str
     companions: int
 
 
-@dataclass(frozen=True, slots=True)
-class AddTicket:
+class AddTicket(Struct, frozen=True):
     """Add a ticket of this type to a registration. Its contact needs an `allowance` for that."""
 
     registration: str
-    category: str
+    ticket_type: str = field(name="category")
     allowance: Allowance | UnsetType = UNSET
     slot: str | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class LeaveOccurrence:
+class LeaveOccurrence(Struct, frozen=True):
     """Begin a rebooking to another occurrence: end the registration, which the registration `to` replaces.
 
-    `seats` must be the numbers of its active tickets, in any order.
+    `ticket_numbers` must be the numbers of its active tickets, in any order.
     """
 
     registration: str
     person: str
     to: str
-    seats: tuple[int, ...]
+    ticket_numbers: tuple[int, ...] = field(name="seats")
 
 
-@dataclass(frozen=True, slots=True)
-class JoinOccurrence:
+class JoinOccurrence(Struct, frozen=True):
     """Finish a rebooking: give the new registration the charges and money released by `LeaveOccurrence`."""
 
     registration: str
     person: str
-    seats: tuple[int, ...]
-    """The numbers of the new tickets, in the order of `LeaveOccurrence.seats`."""
+    ticket_numbers: tuple[int, ...] = field(name="seats")
+    """The numbers of the new tickets, in the order of `LeaveOccurrence.ticket_numbers`."""
     handover: Handover
     confirm: bool
     """Whether to confirm even an unpaid hold, because the old registration was confirmed."""
@@ -564,15 +520,13 @@ class JoinOccurrence:
     """Each old ticket's refund terms, where they are better than `terms`."""
 
 
-@dataclass(frozen=True, slots=True)
-class EndTestMode:
+class EndTestMode(Struct, frozen=True):
     """Delete a registration that was made in test mode. Other registrations are unaffected."""
 
     registration: str
 
 
-@dataclass(frozen=True, slots=True)
-class UsePass:
+class UsePass(Struct, frozen=True):
     """Use one visit of a registration's passes for the occurrence `date`, which starts at `starts_ms`.
 
     `visit` identifies the visit, which makes the command idempotent.
@@ -584,8 +538,7 @@ class UsePass:
     starts_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class ReturnVisit:
+class ReturnVisit(Struct, frozen=True):
     """Credit a visit back to a pass because no ticket uses it. The command is idempotent."""
 
     registration: str
@@ -594,8 +547,7 @@ class ReturnVisit:
     """The pass is extended to the end of this day, because the organizer has cancelled the visit."""
 
 
-@dataclass(frozen=True, slots=True)
-class CorrectPass:
+class CorrectPass(Struct, frozen=True):
     """Set the number of visits added to (or removed from) a registration's passes, and their expiry.
 
     Without `until_ms`, the original expiry applies.
@@ -607,8 +559,7 @@ class CorrectPass:
     until_ms: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Withdraw:
+class Withdraw(Struct, frozen=True):
     """Withdraw from the purchase of a pass within the statutory period, refunding the unused part.
 
     `admitted` (since rules 8) lists visits that took place although their booked start is still to come, and
@@ -621,27 +572,23 @@ class Withdraw:
     by_giver: bool | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class ContinuePromotions:
+class ContinuePromotions(Struct, frozen=True):
     """Continue waitlist promotions, or a draw, that did not fit into one decision."""
 
 
-@dataclass(frozen=True, slots=True)
-class AdoptRules:
+class AdoptRules(Struct, frozen=True):
     """Decide all later commands by this rules version."""
 
     version: int
 
 
-@dataclass(frozen=True, slots=True)
-class CorrectTime:
+class CorrectTime(Struct, frozen=True):
     """Reset a wrong log time to the median of the log's, the sender's and the ledger's clock."""
 
     ledger_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class CorrectHold:
+class CorrectHold(Struct, frozen=True):
     """Let a hold that was made while log time was wrong end earlier, so that it keeps its length.
 
     `ahead_ms` is how far log time was ahead, or 0 if that is not known.
@@ -652,15 +599,14 @@ class CorrectHold:
     ahead_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class MarkRestored:
+class MarkRestored(Struct, frozen=True):
     """Record a restore from backup, so that numbers issued since the backup are not used again.
 
-    A new invoice number range starts, and `skip_seats` ticket numbers are skipped.
+    A new invoice number range starts, and `skip_tickets` ticket numbers are skipped.
     """
 
     restored_ms: int
-    skip_seats: int = 0
+    skip_tickets: int = field(default=0, name="skip_seats")
 
 
 Command = (
@@ -759,7 +705,7 @@ class Envelope:
     """The transfer counter in the registrant's link. Each ticket transfer raises it and voids older links."""
     version: int | None = None
     """The registration version that the request was based on."""
-    seat: int | None = None
+    ticket_number: int | None = None
     """The ticket number, if the link covers only one ticket and its add-ons. `holder` is then per ticket."""
 
     @property
@@ -768,9 +714,9 @@ class Envelope:
         return KIND_OF[type(self.body)]
 
     @property
-    def box(self) -> EncryptedPayload | None:
+    def payload(self) -> EncryptedPayload | None:
         """The encrypted personal data in the command."""
-        return getattr(self.body, "box", None)
+        return getattr(self.body, "payload", None)
 
     @property
     def person(self) -> str | None:

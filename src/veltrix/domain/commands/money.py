@@ -12,9 +12,7 @@ that only "rules 10 and earlier" need must remain. An `UNSET` field is not store
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType, field
 
 from veltrix.domain.accounts.account import Rates, RefundStatus
 from veltrix.domain.events.event import VatHistory
@@ -25,8 +23,7 @@ from veltrix.domain.orders.registration import (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class RecordPayment:
+class RecordPayment(Struct, frozen=True):
     """Record a received payment.
 
     Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` exist for rules 10 and earlier. Only
@@ -46,7 +43,7 @@ class RecordPayment:
     """The id of the unmatched payment that this command resolves (see `QuestionPayment`)."""
     refund_failed: bool | UnsetType = UNSET
     """Whether the amount is that of a refund that failed."""
-    practice: bool | UnsetType = UNSET
+    test_mode: bool | UnsetType = field(default=UNSET, name="practice")
     """Whether the payment was simulated in Veltrix's own test mode."""
     mistaken: bool | UnsetType = UNSET
     """Whether a negative amount reverses a payment that was recorded by mistake."""
@@ -72,8 +69,7 @@ class RecordPayment:
     """Whether a restore had lost the payment, and perhaps its invoice."""
 
 
-@dataclass(frozen=True, slots=True)
-class ReversePayment:
+class ReversePayment(Struct, frozen=True):
     """Reverse a payment that was recorded by mistake."""
 
     registration: str
@@ -90,8 +86,7 @@ class ReversePayment:
     device: str | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class RecordRefund:
+class RecordRefund(Struct, frozen=True):
     """Record a refund that the organizer has made."""
 
     registration: str
@@ -110,15 +105,14 @@ class RecordRefund:
     """Whether to suppress the usual mail, because another mail informs the contact."""
     after_restore: bool | UnsetType = UNSET
     """Whether the refund is recorded again after a backup was restored, which sends no mail."""
-    seat: int | UnsetType = UNSET
+    ticket_number: int | UnsetType = field(default=UNSET, name="seat")
     """The number of the ticket whose price is refunded first."""
-    only_seats: tuple[int, ...] | UnsetType = UNSET
+    only_tickets: tuple[int, ...] | UnsetType = field(default=UNSET, name="only_seats")
     """Only money that was paid for these tickets is refunded."""
     device: str | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class BeginRefund:
+class BeginRefund(Struct, frozen=True):
     """Reserve money from `payments` for a refund, before a provider or bank is told to send it."""
 
     registration: str
@@ -136,15 +130,14 @@ class BeginRefund:
     """Whether the prices of the remaining tickets drop by the amount."""
     announced: bool = False
     """Whether to suppress the usual mail, because another mail informs the contact."""
-    practice: bool = False
+    test_mode: bool = field(default=False, name="practice")
     """Whether the refund is simulated in Veltrix's own test mode."""
-    seat: int | UnsetType = UNSET
+    ticket_number: int | UnsetType = field(default=UNSET, name="seat")
     external: bool | UnsetType = UNSET
     """Whether the refund was made in the provider's dashboard, which lowers the refunded tickets' prices."""
 
 
-@dataclass(frozen=True, slots=True)
-class EndRefund:
+class EndRefund(Struct, frozen=True):
     """Record a refund's outcome.
 
     The amount, source and reference repeat those of `BeginRefund`, because rules 10 and earlier need them.
@@ -158,12 +151,11 @@ class EndRefund:
     source: MoneySource
     reference: str
     announced: bool = False
-    practice: bool = False
+    test_mode: bool = field(default=False, name="practice")
     after_restore: bool | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class RecordDispute:
+class RecordDispute(Struct, frozen=True):
     """Record the chargeback of an online payment. See `Dispute`."""
 
     registration: str
@@ -175,8 +167,7 @@ class RecordDispute:
     is_lost: bool
 
 
-@dataclass(frozen=True, slots=True)
-class SettleAccount:
+class SettleAccount(Struct, frozen=True):
     """Update a registration's charges after its event was cancelled, or its VAT was corrected."""
 
     registration: str
@@ -188,16 +179,14 @@ class SettleAccount:
     """If set, the requested invoice waits for a new address."""
 
 
-@dataclass(frozen=True, slots=True)
-class RestoreVat:
+class RestoreVat(Struct, frozen=True):
     """Store the VAT history that the event has lost, if the event still has version `if_version`."""
 
     history: VatHistory
     if_version: int
 
 
-@dataclass(frozen=True, slots=True)
-class QuestionPayment:
+class QuestionPayment(Struct, frozen=True):
     """Keep a registration's seats reserved while the organizer decides whether a bank transfer is for it."""
 
     registration: str
@@ -207,29 +196,26 @@ class QuestionPayment:
     """Whether the organizer has decided, which ends the wait."""
 
 
-@dataclass(frozen=True, slots=True)
-class OpenPayment:
+class OpenPayment(Struct, frozen=True):
     """Start the online payment attempt `payment`. The tickets stay held until it is paid or closed."""
 
     registration: str
     payment: str
-    practice: bool | UnsetType = UNSET
+    test_mode: bool | UnsetType = field(default=UNSET, name="practice")
     booking: str | UnsetType = UNSET
     """The booking's id, if the attempt pays for several occurrences that were booked together."""
     longer: bool | UnsetType = UNSET
     """Whether to extend an attempt that is already open."""
 
 
-@dataclass(frozen=True, slots=True)
-class ClosePayment:
+class ClosePayment(Struct, frozen=True):
     """Note that an online payment was not made, and cannot be made any more."""
 
     registration: str
     payment: str
 
 
-@dataclass(frozen=True, slots=True)
-class ReturnMoney:
+class ReturnMoney(Struct, frozen=True):
     """Record the organizer's decision to refund cancelled tickets, or all tickets of a cancelled event."""
 
     registration: str
@@ -247,8 +233,7 @@ class ReturnMoney:
     """Whether to refund only the unused tickets of a cancelled event."""
 
 
-@dataclass(frozen=True, slots=True)
-class IssueInvoice:
+class IssueInvoice(Struct, frozen=True):
     """Issue an invoice for the charges of `order`.
 
     A credit note first cancels the order's current invoice.
@@ -259,7 +244,7 @@ class IssueInvoice:
     """The prefix of the invoice number."""
     language: str
     """The language of the titles on the invoice."""
-    box: EncryptedPayload
+    payload: EncryptedPayload = field(name="box")
     """The seller, buyer and attendee names, encrypted under a key that survives the person's erasure."""
     others: tuple[InvoiceLine, ...] | UnsetType = UNSET
     """The invoice lines for the order's other registrations."""

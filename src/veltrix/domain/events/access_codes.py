@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
 from enum import StrEnum
 
-from veltrix.domain.events.settings import ADDED_LATER
+from msgspec import Struct, field
+
+from veltrix.domain.events.settings import AddedLater
 from veltrix.domain.events.window import Window
 
 
@@ -18,13 +19,12 @@ class DiscountKind(StrEnum):
     PRICE = "price"
 
 
-@dataclass(frozen=True, slots=True)
-class Discount:
+class Discount(Struct, frozen=True):
     """A lower price. `value` is in hundredths of a percent, or in minor units."""
 
     kind: DiscountKind
     value: int
-    skips_groups: bool = field(default=False, metadata=ADDED_LATER)
+    skips_groups: AddedLater[bool] = False
     """Whether a group ticket gets the discount only if the code names its type."""
 
     def applied(self, price_minor: int) -> int:
@@ -36,34 +36,32 @@ class Discount:
         return min(price_minor, self.value)
 
 
-@dataclass(frozen=True, slots=True)
-class AccessCode:
+class AccessCode(Struct, frozen=True):
     """An access or discount code, identified by its keyed hash."""
 
     hash: str
     label: str = ""
     uses: int | None = None
     """How often the code can be used; None is unlimited."""
-    categories: tuple[str, ...] = ()
+    ticket_types: tuple[str, ...] = field(default=(), name="categories")
     """The keys of the ticket types that the code applies to; empty means all."""
-    discount: Discount | None = field(default=None, metadata=ADDED_LATER)
-    locks: bool = field(default=True, metadata=ADDED_LATER)
+    discount: AddedLater[Discount | None] = None
+    locks: AddedLater[bool] = True
     """Whether buying those ticket types requires a code."""
-    valid: Window | None = field(default=None, metadata=ADDED_LATER)
-    encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
+    valid: AddedLater[Window | None] = None
+    encrypted: AddedLater[bytes | None] = None
     """The code's text, so that the organizer can read it again; since rules version 11."""
 
-    def applies_to(self, categories: Iterable[str]) -> bool:
+    def applies_to(self, ticket_types: Iterable[str]) -> bool:
         """Whether the code is valid for all these ticket types. A code that names none is valid for all."""
-        return not self.categories or set(categories) <= set(self.categories)
+        return not self.ticket_types or set(ticket_types) <= set(self.ticket_types)
 
-    def unlocks(self, categories: Iterable[str]) -> bool:
+    def unlocks(self, ticket_types: Iterable[str]) -> bool:
         """Whether the code unlocks all these ticket types. A general discount code unlocks none."""
-        return self.applies_to(categories) and (self.locks or bool(self.categories))
+        return self.applies_to(ticket_types) and (self.locks or bool(self.ticket_types))
 
 
-@dataclass(frozen=True, slots=True)
-class CodeBatch:
+class CodeBatch(Struct, frozen=True):
     """A batch of `count` single-ticket codes, derived from the event's key rather than stored.
 
     `effect` describes each code; its `hash` is empty and its `uses` is 1.

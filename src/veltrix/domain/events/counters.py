@@ -38,7 +38,7 @@ class Counters:
     """The last rank so far that has won seats in the draw."""
     restored_ms = _StoredCounter("restored_ms")
     """The time of the last restore from backup, which identifies the current range of invoice numbers."""
-    seats_skipped = _StoredCounter("seats_skipped")
+    tickets_skipped = _StoredCounter("seats_skipped")
     """How many ticket numbers restores have skipped."""
     unpaid_tickets = _StoredCounter("unpaid_tickets")
     """The number of tickets in the index `EventState.unpaid`, available without loading the index."""

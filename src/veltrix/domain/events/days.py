@@ -2,30 +2,29 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from datetime import date, timedelta
 from functools import lru_cache
 
+from msgspec import Struct
+
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import end_ms, instant_ms
-from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.settings import AddedLater
 from veltrix.domain.events.times import PlannedPeriod
 from veltrix.domain.events.window import Window
 
 _HOUR_MS = 3_600_000
 
 
-@dataclass(frozen=True, slots=True)
-class DayRefund:
+class DayRefund(Struct, frozen=True):
     """A refund of a cancelled day's share of the price, for tickets bought by `before_ms` (log time)."""
 
     before_ms: int
-    follows_slots: bool = field(default=False, metadata=ADDED_LATER)
+    follows_slots: AddedLater[bool] = False
     """Whether tickets with an entry time on another day are excluded."""
 
 
-@dataclass(frozen=True, slots=True)
-class Day(PlannedPeriod):
+class Day(PlannedPeriod, Struct, frozen=True):
     """One of an event's days, such as an evening of a course. Its `key` is also that of its check-in list.
     `moved_from` is its local start before the last `MoveDay`."""
 
@@ -35,7 +34,7 @@ class Day(PlannedPeriod):
     cancelled: bool = False
     moved_from: str | None = None
     refund: DayRefund | None = None
-    took_place: bool = field(default=False, metadata=ADDED_LATER)
+    took_place: AddedLater[bool] = False
     """Whether the day was held before a postponement, and so keeps its date and its attendance."""
 
     def planned_start_ms(self, zone: str) -> int:

@@ -4,18 +4,18 @@
 has two `Day`s and a pool of 300 seats, which the ticket types "Standard" and "Student" share. A weekly
 concert is a series instead: each occurrence is an event of its own.
 
-These classes are stored, so ticket types keep their old field name, `categories`. A field marked
-`ADDED_LATER` is not serialized while it has its default, so old events keep their bytes. In `setting(...)`,
-`since` is the first version of the business rules that supports the field.
+A field of the type `AddedLater` is not serialized while it has its default, so old events keep their bytes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise
-from typing import Final
+from typing import Annotated, Final
+
+from msgspec import Struct, field
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Rates
@@ -37,7 +37,7 @@ from veltrix.domain.events.questions import Form as Form
 from veltrix.domain.events.questions import Question as Question
 from veltrix.domain.events.questions import QuestionKind as QuestionKind
 from veltrix.domain.events.questions import QuestionScope as QuestionScope
-from veltrix.domain.events.settings import ADDED_LATER, setting, settings_of
+from veltrix.domain.events.settings import AddedLater, Setting, settings_of
 from veltrix.domain.events.terms import BankTransfer as BankTransfer
 from veltrix.domain.events.terms import FullRefund as FullRefund
 from veltrix.domain.events.terms import OnlinePayment as OnlinePayment
@@ -48,6 +48,7 @@ from veltrix.domain.events.terms import UnpaidLimit as UnpaidLimit
 from veltrix.domain.events.text import Text as Text
 from veltrix.domain.events.times import Abandonment, EventTime, PlannedPeriod, UnknownTime, is_reached
 from veltrix.domain.events.window import Window as Window
+from veltrix.domain.values import replace
 
 _HOUR_MS = 3_600_000
 
@@ -84,16 +85,14 @@ class WaitlistMode(StrEnum):
     SKIP = "skip"
 
 
-@dataclass(frozen=True, slots=True)
-class PoolSpec:
+class PoolSpec(Struct, frozen=True):
     """A named capacity: a number of seats."""
 
     key: str
     capacity: int
 
 
-@dataclass(frozen=True, slots=True)
-class TaxPart:
+class TaxPart(Struct, frozen=True):
     """A part of a ticket's usual price with a tax rate of its own, such as the food at a dinner."""
 
     title: Text
@@ -101,8 +100,7 @@ class TaxPart:
     rate_bp: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class PassTerms:
+class PassTerms(Struct, frozen=True):
     """The terms of a pass: `visits` to occurrences of the series within `months` of purchase.
 
     Each visit takes a ticket of the type `ticket` at its occurrence.
@@ -110,11 +108,10 @@ class PassTerms:
 
     visits: int
     months: int
-    ticket: str
+    visit_ticket_type: str = field(name="ticket")
 
 
-@dataclass(frozen=True, slots=True)
-class TicketType:
+class TicketType(Struct, frozen=True):
     """What can be bought, at which price (in minor units, such as cents) and from which capacity pools."""
 
     key: str
@@ -123,35 +120,35 @@ class TicketType:
     price_minor: int = 0
     currency: str = "EUR"
     window: Window | None = None
-    summary: Text | None = field(default=None, metadata=ADDED_LATER)
-    addon_to: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
+    summary: AddedLater[Text | None] = None
+    addon_to: AddedLater[tuple[str, ...] | None] = None
     """For an add-on, the keys of the ticket types that it can be added to (empty for all); otherwise None."""
-    group: str | None = field(default=None, metadata=ADDED_LATER)
+    group: AddedLater[str | None] = None
     """The name of a group of alternative add-ons, of which an attendee can have only one."""
-    hidden: bool = field(default=False, metadata=ADDED_LATER)
+    hidden: AddedLater[bool] = False
     """Whether the type is shown only to people with an access code for it. `needs_code` restricts buying."""
-    after: str | None = field(default=None, metadata=ADDED_LATER)
+    after: AddedLater[str | None] = None
     """The key of the previous price step, which must be sold out or over before this type is sold."""
-    tax_bp: int = field(default=0, metadata=ADDED_LATER)
+    tax_bp: AddedLater[int] = 0
     """The included tax rate in hundredths of a percent. `tax_parts` have their own rates."""
-    minimum_minor: int | None = field(default=None, metadata=ADDED_LATER)
+    minimum_minor: AddedLater[int | None] = None
     """The minimum price, if buyers choose what to pay. `price_minor` is then the default."""
-    needs_code: bool = field(default=False, metadata=ADDED_LATER)
-    tax_parts: tuple[TaxPart, ...] = field(default=(), metadata=ADDED_LATER)
-    worth_minor: int | None = field(default=None, metadata=ADDED_LATER)
+    needs_code: AddedLater[bool] = False
+    tax_parts: AddedLater[tuple[TaxPart, ...]] = ()
+    worth_minor: AddedLater[int | None] = None
     """The ticket's value; any amount paid above it is a donation."""
-    card: PassTerms | None = field(default=None, metadata=ADDED_LATER)
+    pass_terms: AddedLater[PassTerms | None] = field(default=None, name="card")
     """The terms of the pass, if this type is a multi-visit pass."""
-    needs_approval: bool = field(default=False, metadata=ADDED_LATER)
+    needs_approval: AddedLater[bool] = False
 
-    valid_days: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
+    valid_days: AddedLater[tuple[str, ...] | None] = None
     """The keys of the days on which a ticket is valid.
 
     None means all days; empty means only its time slots.
     """
-    withdrawn: bool = field(default=False, metadata=ADDED_LATER)
+    withdrawn: AddedLater[bool] = False
     """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
-    admits: int = field(default=1, metadata=ADDED_LATER)
+    admits: AddedLater[int] = 1
     """People per ticket: several for a group (`orders/groups.py`), 0 for a donation, which has no pools."""
 
     @property
@@ -164,7 +161,7 @@ class TicketType:
         return self.addon_to is None and self.admits > 0
 
     @property
-    def seat_count(self) -> int:
+    def item_count(self) -> int:
         """How many seats one ticket adds to a registration."""
         return self.admits or 1
 
@@ -178,13 +175,12 @@ class TicketType:
         """The tax rates in its price, the highest first."""
         return sorted({self.tax_bp, *(part.rate_bp for part in self.tax_parts)} - {0}, reverse=True)
 
-    def adds_to(self, ticket: str) -> bool:
+    def adds_to(self, ticket_type: str) -> bool:
         """Whether this is an add-on that can be chosen with the given ticket type."""
-        return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
+        return self.addon_to is not None and (not self.addon_to or ticket_type in self.addon_to)
 
 
-@dataclass(frozen=True, slots=True)
-class Waitlist:
+class Waitlist(Struct, frozen=True):
     """A waitlist for at most `size` registrations."""
 
     size: int
@@ -192,31 +188,29 @@ class Waitlist:
     promote_after_close: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Holds:
+class Holds(Struct, frozen=True):
     """Seats are first held for `ttl_s` seconds. A hold ends when it is confirmed, released or expires."""
 
     ttl_s: int
     registrant_may_confirm: bool = True
 
 
-@dataclass(frozen=True, slots=True)
-class CheckInList:
+class CheckInList(Struct, frozen=True):
     """A separate check-in point, such as a day, a room or a workshop.
 
-    It admits tickets whose type or add-on is in `categories`, or all tickets if that is empty. Each ticket is
-    admitted `times` times (0 is unlimited) within `window`.
+    It admits tickets whose type or add-on is in `ticket_types`, or all tickets if that is empty. Each ticket
+    is admitted `times` times (0 is unlimited) within `window`.
     """
 
     key: str
     title: Text
-    categories: tuple[str, ...] = ()
+    ticket_types: tuple[str, ...] = field(default=(), name="categories")
     times: int = 1
     window: Window | None = None
 
-    def admits(self, categories: Iterable[str]) -> bool:
+    def admits(self, ticket_types: Iterable[str]) -> bool:
         """Whether the list admits a ticket with these ticket type and add-on keys."""
-        return not self.categories or not set(self.categories).isdisjoint(categories)
+        return not self.ticket_types or not set(self.ticket_types).isdisjoint(ticket_types)
 
 
 class SeriesAnnouncement(StrEnum):
@@ -228,8 +222,7 @@ class SeriesAnnouncement(StrEnum):
     """The cancellation together with its refunds. Since rules version 9."""
 
 
-@dataclass(frozen=True, slots=True)
-class SeriesMembership:
+class SeriesMembership(Struct, frozen=True):
     """An occurrence's link to its series."""
 
     id: str
@@ -239,8 +232,7 @@ class SeriesMembership:
     """The local start before this occurrence was last moved on its own."""
 
 
-@dataclass(frozen=True, slots=True)
-class EventSpec(PlannedPeriod):
+class EventSpec(PlannedPeriod, Struct, frozen=True):
     """All settings of an event. Local times are ISO 8601 without offset, in `time_zone`."""
 
     slug: str
@@ -249,112 +241,114 @@ class EventSpec(PlannedPeriod):
     starts_local: str
     ends_local: str
     pools: tuple[PoolSpec, ...]
-    categories: tuple[TicketType, ...]
+    ticket_types: tuple[TicketType, ...] = field(name="categories")
     description: Text | None = None
     venue: Text | None = None
     windows: tuple[Window, ...] = ()
-    seats_per_registration: int = setting(
-        limits.SEATS_PER_REGISTRATION,
-        since=1,
-        least=1,
-        most=limits.SEATS_PER_REGISTRATION_MAX,
-        added_later=False,
-    )
-    seats_per_person: int | None = setting(
-        None, since=1, least=1, most=limits.SEATS_PER_PERSON_MAX, added_later=False
-    )
-    one_per_email: bool = setting(False, since=1, added_later=False)
+    tickets_per_registration: Annotated[
+        int, Setting(since=1, least=1, most=limits.TICKETS_PER_REGISTRATION_MAX, added_later=False)
+    ] = field(default=limits.TICKETS_PER_REGISTRATION, name="seats_per_registration")
+    tickets_per_person: Annotated[
+        int | None, Setting(since=1, least=1, most=limits.TICKETS_PER_PERSON_MAX, added_later=False)
+    ] = field(default=None, name="seats_per_person")
+    one_per_email: Annotated[bool, Setting(since=1, added_later=False)] = False
     waitlist: Waitlist | None = None
     holds: Holds | None = None
     form: Form = field(default_factory=Form)
     access_codes: tuple[AccessCode, ...] = ()
-    reminders: tuple[int, ...] | None = field(default=None, metadata=ADDED_LATER)
+    reminders: AddedLater[tuple[int, ...] | None] = None
     """When to send reminders, in hours before the start; None means one day before."""
-    codes_by_category: bool = field(default=False, metadata=ADDED_LATER)
+    codes_by_ticket_type: AddedLater[bool] = field(default=False, name="codes_by_category")
     """Whether a code locks only its ticket types. Otherwise, as in the first release, it locks the event."""
-    code_batches: tuple[CodeBatch, ...] = field(default=(), metadata=ADDED_LATER)
-    payment: PaymentTerms | None = field(default=None, metadata=ADDED_LATER)
-    passing_on: bool = setting(True, since=4)
+    code_batches: AddedLater[tuple[CodeBatch, ...]] = ()
+    payment: AddedLater[PaymentTerms | None] = None
+    passing_on: Annotated[bool, Setting(since=4)] = True
     """Whether tickets can be transferred to another person."""
-    returning: bool = setting(True, since=4)
+    returning: Annotated[bool, Setting(since=4)] = True
     """Whether attendees may cancel. `returning_until` is the deadline in hours before the start."""
-    check_in_lists: tuple[CheckInList, ...] = field(default=(), metadata=ADDED_LATER)
+    check_in_lists: AddedLater[tuple[CheckInList, ...]] = ()
     """Separate check-in points. Without any, each ticket is checked in once."""
-    answers_kept_days: int | None = setting(None, since=1, least=1, most=limits.ANSWERS_KEPT_DAYS_MAX)
+    answers_kept_days: Annotated[int | None, Setting(since=1, least=1, most=limits.ANSWERS_KEPT_DAYS_MAX)] = (
+        None
+    )
     """The number of days after the end until form answers are deleted; None keeps them."""
-    programme: tuple[ProgrammeItem, ...] = field(default=(), metadata=ADDED_LATER)
-    archived: bool = setting(False, since=7)
+    programme: AddedLater[tuple[ProgrammeItem, ...]] = ()
+    archived: Annotated[bool, Setting(since=7)] = False
     """Whether the event is listed separately, in the archive."""
-    returning_until: int | None = setting(None, since=7, most=limits.RETURNING_UNTIL_MAX_H)
-    refund_steps: tuple[RefundStep, ...] = field(default=(), metadata=ADDED_LATER)
+    returning_until: Annotated[int | None, Setting(since=7, most=limits.RETURNING_UNTIL_MAX_H)] = None
+    refund_steps: AddedLater[tuple[RefundStep, ...]] = ()
     """The refund policy. If it is empty, the organizer decides on each refund."""
-    full_refund: FullRefund | None = field(default=None, metadata=ADDED_LATER)
-    languages: tuple[str, ...] = field(default=(), metadata=ADDED_LATER)
+    full_refund: AddedLater[FullRefund | None] = None
+    languages: AddedLater[tuple[str, ...]] = ()
     """The offered languages; empty means all."""
-    attendee_names: bool = setting(False, since=1)
+    attendee_names: Annotated[bool, Setting(since=1)] = False
     """Whether to ask for a name for each ticket."""
-    metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
+    metadata: AddedLater[tuple[tuple[str, str], ...]] = ()
     """The organizer's own key-value pairs."""
-    needs_approval: bool = setting(False, since=11)
+    needs_approval: Annotated[bool, Setting(since=11)] = False
     """Whether all ticket types need the organizer's approval, regardless of their own setting."""
-    approval_days: int = setting(limits.APPROVAL_DAYS, since=11, least=1, most=limits.APPROVAL_DAYS_MAX)
-    series: SeriesMembership | None = field(default=None, metadata=ADDED_LATER)
-    days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
+    approval_days: Annotated[int, Setting(since=11, least=1, most=limits.APPROVAL_DAYS_MAX)] = (
+        limits.APPROVAL_DAYS
+    )
+    series: AddedLater[SeriesMembership | None] = None
+    days: AddedLater[tuple[Day, ...]] = ()
     """The days of a multi-day event, which lasts from the first to the last day that is not cancelled."""
-    invited_only: bool = setting(False, since=11)
+    invited_only: Annotated[bool, Setting(since=11)] = False
     """Only invited people can register, and no public list has the event."""
-    join_url: str | None = field(default=None, metadata=ADDED_LATER)
+    join_url: AddedLater[str | None] = None
     """The link to join online. Only holders of a valid ticket may see it."""
-    unpaid_limit: UnpaidLimit | None = field(default=None, metadata=ADDED_LATER)
-    draw: Draw | None = field(default=None, metadata=ADDED_LATER)
+    unpaid_limit: AddedLater[UnpaidLimit | None] = None
+    draw: AddedLater[Draw | None] = None
     """The lottery that allocates the tickets, if any."""
-    one_application: bool = setting(False, since=12)
+    one_application: Annotated[bool, Setting(since=12)] = False
     """Whether an e-mail address with an active registration is barred from applying again."""
-    hides_details: bool = setting(False, since=12)
+    hides_details: Annotated[bool, Setting(since=12)] = False
     """Whether an `invited_only` event hides its venue, description and programme from the uninvited."""
-    transfers_in_time: bool = setting(False, since=12)
+    transfers_in_time: Annotated[bool, Setting(since=12)] = False
     """Whether bank transfer is offered only while the money can still arrive in time."""
-    transfer_grace_days: int = setting(0, since=12, most=limits.PAYMENT_DAYS_MAX)
+    transfer_grace_days: Annotated[int, Setting(since=12, most=limits.PAYMENT_DAYS_MAX)] = 0
     """For how many days after its due date an unpaid bank transfer keeps its seats."""
-    prorated: bool = setting(False, since=12)
+    prorated: Annotated[bool, Setting(since=12)] = False
     """Late joiners pay for the remaining days only."""
-    quantity_discounts: tuple[QuantityDiscount, ...] = field(default=(), metadata=ADDED_LATER)
-    hall: str | None = field(default=None, metadata=ADDED_LATER)
+    quantity_discounts: AddedLater[tuple[QuantityDiscount, ...]] = ()
+    hall: AddedLater[str | None] = None
     """The text of its seating plan (`seats/hall.py`)."""
-    choose_spots: bool = setting(False, since=12)
+    choose_seats: Annotated[bool, Setting(since=12)] = field(default=False, name="choose_spots")
     """Buyers may choose and change their seats."""
-    postponed_ms: int | None = field(default=None, metadata=ADDED_LATER)
+    postponed_ms: AddedLater[int | None] = None
     """When the event was postponed without a new date. Its times remain as the base of the next move."""
-    separate_invoices: bool = setting(False, since=14)
+    separate_invoices: Annotated[bool, Setting(since=14)] = False
     """Whether an addition to a paid invoice gets an invoice of its own."""
-    refund_cutoffs: tuple[RefundCutoff, ...] = field(default=(), metadata=ADDED_LATER)
+    refund_cutoffs: AddedLater[tuple[RefundCutoff, ...]] = ()
     """Set only by the rules."""
-    abandoned: Abandonment | None = field(default=None, metadata=ADDED_LATER)
+    abandoned: AddedLater[Abandonment | None] = None
     """Replaces `postponed_ms` when a postponed event is cancelled. Set only by the rules."""
 
     @property
     def has_unique_contacts(self) -> bool:
         """Whether no address can have two active orders. A donor may also have an order with tickets."""
-        return self.one_per_email and not any(ticket_type.is_donation for ticket_type in self.categories)
+        return self.one_per_email and not any(ticket_type.is_donation for ticket_type in self.ticket_types)
 
     @property
     def has_per_person_limit(self) -> bool:
         """Whether a person's existing registrations limit what they can get."""
         return (
             self.one_per_email
-            or self.seats_per_person is not None
+            or self.tickets_per_person is not None
             or (self.one_application and self.takes_applications)
         )
 
     @property
     def sells_passes(self) -> bool:
         """Whether this is the event that sells the passes of a series."""
-        return any(ticket_type.card is not None for ticket_type in self.categories)
+        return any(ticket_type.pass_terms is not None for ticket_type in self.ticket_types)
 
     @property
     def sells_only_vouchers(self) -> bool:
         """Whether the event sells passes, and each has one visit."""
-        return {ticket_type.card.visits for ticket_type in self.categories if ticket_type.card} == {1}
+        return {
+            ticket_type.pass_terms.visits for ticket_type in self.ticket_types if ticket_type.pass_terms
+        } == {1}
 
     @property
     def is_date(self) -> bool:
@@ -369,20 +363,20 @@ class EventSpec(PlannedPeriod):
     @property
     def timed_ticket_types(self) -> set[str]:
         """The keys of the ticket types that require a time slot."""
-        return {key for row in self.slot_rows for key in row.categories}
+        return {key for row in self.slot_rows for key in row.ticket_types}
 
     def is_addon_row(self, row: SlotRow) -> bool:
         """Whether the row's time slots are booked with an add-on."""
         return any(
             ticket_type and ticket_type.addon_to is not None
-            for ticket_type in map(self.ticket_type, row.categories)
+            for ticket_type in map(self.ticket_type, row.ticket_types)
         )
 
     @property
     def has_day_tickets(self) -> bool:
         """Whether some tickets may be valid on only some of its days."""
         return bool(self.days) and (
-            bool(self.check_in_lists) or any(ticket_type.valid_days for ticket_type in self.categories)
+            bool(self.check_in_lists) or any(ticket_type.valid_days for ticket_type in self.ticket_types)
         )
 
     @property
@@ -392,11 +386,11 @@ class EventSpec(PlannedPeriod):
 
     @property
     def takes_applications(self) -> bool:
-        return self.needs_approval or any(ticket_type.needs_approval for ticket_type in self.categories)
+        return self.needs_approval or any(ticket_type.needs_approval for ticket_type in self.ticket_types)
 
     def needs_approval_for(self, tickets: Collection[str]) -> bool:
         """Whether an order with these ticket types needs approval."""
-        for ticket_type in self.categories:
+        for ticket_type in self.ticket_types:
             if ticket_type.needs_approval and ticket_type.key in tickets:
                 return True
         return self.needs_approval and not self.are_donations(tickets)
@@ -410,7 +404,7 @@ class EventSpec(PlannedPeriod):
 
     def ticket_type(self, key: str) -> TicketType | None:
         """Return the ticket type with this key, if any."""
-        for ticket_type in self.categories:
+        for ticket_type in self.ticket_types:
             if ticket_type.key == key:
                 return ticket_type
         return None
@@ -441,7 +435,7 @@ class EventSpec(PlannedPeriod):
         A custom list with a day's key supplies that day's title, ticket types and number of admissions.
         """
         slot_lists = tuple(
-            CheckInList(item.slots.key, item.title, item.slots.categories)
+            CheckInList(item.slots.key, item.title, item.slots.ticket_types)
             for item in self.programme
             if item.slots and self.is_addon_row(item.slots)
         )
@@ -482,16 +476,16 @@ class EventSpec(PlannedPeriod):
     def price_currency(self) -> str:
         """The currency of the prices, or the euro if everything is free."""
         return next(
-            (ticket_type.currency for ticket_type in self.categories if ticket_type.price_minor), "EUR"
+            (ticket_type.currency for ticket_type in self.ticket_types if ticket_type.price_minor), "EUR"
         )
 
-    def day_admits(self, key: str, categories: Collection[str]) -> bool:
+    def day_admits(self, key: str, ticket_types: Collection[str]) -> bool:
         """Whether a ticket with these ticket type and add-on keys is valid on the day `key`."""
-        for ticket_type in map(self.ticket_type, categories):
+        for ticket_type in map(self.ticket_type, ticket_types):
             if ticket_type and ticket_type.valid_days is not None and key not in ticket_type.valid_days:
                 return False
         return all(
-            check_in_list.admits(categories)
+            check_in_list.admits(ticket_types)
             for check_in_list in self.check_in_lists
             if check_in_list.key == key
         )
@@ -534,13 +528,13 @@ class EventSpec(PlannedPeriod):
             title=self.title.only(languages),
             description=None if self.description is None else self.description.only(languages),
             venue=None if self.venue is None else self.venue.only(languages),
-            categories=tuple(
+            ticket_types=tuple(
                 replace(
                     ticket_type,
                     title=ticket_type.title.only(languages),
                     summary=None if ticket_type.summary is None else ticket_type.summary.only(languages),
                 )
-                for ticket_type in self.categories
+                for ticket_type in self.ticket_types
             ),
             form=replace(self.form, questions=questions),
             programme=tuple(
@@ -650,8 +644,7 @@ def _date_as_text(day: Day) -> Text:
     return Text("en", {"en": day.starts_local[:10]})
 
 
-@dataclass(frozen=True, slots=True)
-class Change:
+class Change(Struct, frozen=True):
     """An announced change of time or place, which led to this `version` of the event at `at_ms` (log time).
 
     The times and the venue are the previous ones. If a single `day` moved, the times are that day's.
@@ -667,18 +660,17 @@ class Change:
     ends_local: str
     venue: Text | None
     day: str | None
-    ends_postponement: bool = field(default=False, metadata=ADDED_LATER)
+    ends_postponement: AddedLater[bool] = False
 
 
-@dataclass(frozen=True, slots=True)
-class PreviousTime:
+class PreviousTime(Struct, frozen=True):
     """The time that a day, or slot 1 of a row of time slots, had before the event reached `version`."""
 
     key: str
     version: int
     starts_ms: int
     ends_ms: int
-    offsets_ms: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    offsets_ms: AddedLater[tuple[int, ...]] = ()
     """How long after slot 1 the slots 2, 3 and so on began; empty for consecutive slots."""
 
 
@@ -694,9 +686,9 @@ class Moves:
     """The time of each day and row of slots before its last move."""
     extended_from_ms: int = 0
     """The event's end before it was extended to cover later slots. Existing door helper links refer to it."""
-    shift_minutes: int = field(default=0, metadata=ADDED_LATER)
+    shift_minutes: AddedLater[int] = 0
     """The sum of all reschedulings in wall-clock time, which scheduled messages follow."""
-    unextended: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
+    unextended: AddedLater[tuple[Day, ...]] = ()
     """The organizer's own times of the days, or of the event (with an empty key), that slots extend."""
 
 
@@ -710,7 +702,7 @@ class VatHistory:
     """The keys of the ticket types whose VAT was also changed for sold tickets."""
     changed_ms: int = 0
     last_change_kept: bool = False
-    splits: tuple[tuple[Rates, TicketType], ...] = field(default=(), metadata=ADDED_LATER)
+    splits: AddedLater[tuple[tuple[Rates, TicketType], ...]] = ()
     """For corrected sales with a split of their own: the charged rates, and the version that applies now."""
 
 
@@ -730,13 +722,13 @@ class Event:
     changed_ms: int
     status: EventStatus = EventStatus.DRAFT
     version: int = 1
-    reminded_ms: int | None = field(default=None, metadata=ADDED_LATER)
-    draw: DrawProgress | None = field(default=None, metadata=ADDED_LATER)
-    changes: tuple[Change, ...] = field(default=(), metadata=ADDED_LATER)
+    reminded_ms: AddedLater[int | None] = None
+    draw: AddedLater[DrawProgress | None] = None
+    changes: AddedLater[tuple[Change, ...]] = ()
     """The last announced change of the time, of the place and of each day, the oldest first."""
-    moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
-    vat: VatHistory = field(default=VatHistory(), metadata=ADDED_LATER)
-    slot_notes: tuple[SlotNote, ...] = field(default=(), metadata=ADDED_LATER)
+    moves: AddedLater[Moves] = Moves()
+    vat: AddedLater[VatHistory] = VatHistory()
+    slot_notes: AddedLater[tuple[SlotNote, ...]] = ()
 
     def public_view(self) -> Event:
         """Return the event without the details reserved for invitees.

@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
 
-from msgspec import UnsetType
+from msgspec import Struct, UnsetType, field
 
-from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.settings import AddedLater
 from veltrix.domain.events.text import Text
 
 
-@dataclass(frozen=True, slots=True)
-class SlotRow:
+class SlotRow(Struct, frozen=True):
     """The bookable times of a room or host: `count` slots of `minutes`, each for `capacity` people."""
 
     key: str
     minutes: int
     count: int
     capacity: int
-    categories: tuple[str, ...]
+    ticket_types: tuple[str, ...] = field(name="categories")
     """The keys of the ticket types, or of the one add-on, with which the slots are booked."""
     place: Text | None = None
     once: bool = False
@@ -30,19 +28,19 @@ class SlotRow:
     """The numbers of the cancelled slots."""
     day: str | None = None
     """The key of the row's day, in a multi-day event."""
-    numbering: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    numbering: AddedLater[tuple[int, ...]] = ()
     """The numbers of the leading slots in chronological order.
 
     Slots inserted before existing slots get new, higher numbers, so that the keys of booked slots do not
     change.
     """
-    offsets: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    offsets: AddedLater[tuple[int, ...]] = ()
     """The minutes from the item's time to each slot's start; empty if the slots are consecutive."""
-    exclusive: bool = field(default=False, metadata=ADDED_LATER)
+    exclusive: AddedLater[bool] = False
     """Whether an order has its slot to itself, even if places remain."""
-    min_people: int = field(default=1, metadata=ADDED_LATER)
+    min_people: AddedLater[int] = 1
     """The smallest group for which a buyer can order an exclusive slot."""
-    surplus: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    surplus: AddedLater[tuple[int, ...]] = ()
     """Those of `closed` that a correction of the times left over. They stay closed in copies."""
 
     def offset_minutes(self, position: int) -> int:
@@ -57,16 +55,14 @@ class SlotRow:
         return self.numbering.index(number) if number <= len(self.numbering) else number - 1
 
 
-@dataclass(frozen=True, slots=True)
-class SlotNote:
+class SlotNote(Struct, frozen=True):
     """What the organizer wrote when cancelling the slots with these keys."""
 
     slots: tuple[str, ...]
     text: str
 
 
-@dataclass(frozen=True, slots=True)
-class ProgrammeItem:
+class ProgrammeItem(Struct, frozen=True):
     """An item of an event's programme (agenda), at a local `time` such as `09:30`.
 
     `day` counts the event's days from 1. `details` is free text, such as the speaker or the room.
@@ -76,8 +72,8 @@ class ProgrammeItem:
     title: Text
     details: Text | None = None
     day: int = 1
-    slots: SlotRow | None = field(default=None, metadata=ADDED_LATER)
-    next_date: bool | None = field(default=None, metadata=ADDED_LATER)
+    slots: AddedLater[SlotRow | None] = None
+    next_date: AddedLater[bool | None] = None
     """Whether `time` is after the midnight that ends the day. None leaves that to `is_night`."""
 
 

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Final
 
+from msgspec import Struct, field
+
 from veltrix.domain import limits
-from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.settings import AddedLater
 from veltrix.domain.events.text import Text
+from veltrix.domain.values import replace
 
 
 class QuestionKind(StrEnum):
@@ -44,8 +46,7 @@ class QuestionScope(StrEnum):
     SEAT = "seat"
 
 
-@dataclass(frozen=True, slots=True)
-class Condition:
+class Condition(Struct, frozen=True):
     """A condition for asking a question: an earlier `question` of the same scope has one of `answers`.
 
     An answer is the key of a choice, "true" or "false".
@@ -60,8 +61,7 @@ class Condition:
         return any(choice in self.answers for choice in (answer if isinstance(answer, list) else [answer]))
 
 
-@dataclass(frozen=True, slots=True)
-class Question:
+class Question(Struct, frozen=True):
     """A question of the registration form.
 
     `minimum` and `maximum` limit a number. `min_age` and `max_age` limit a date of birth, in completed years
@@ -75,19 +75,19 @@ class Question:
     required: bool = False
     choices: Mapping[str, Text] = field(default_factory=dict)
     """The label of each choice, by its stable key."""
-    asked_with: tuple[str, ...] = field(default=(), metadata=ADDED_LATER)
+    asked_with: AddedLater[tuple[str, ...]] = ()
     """The keys of the ticket types for which the question is asked; empty for all."""
-    former: Mapping[str, Text] | None = field(default=None, metadata=ADDED_LATER)
+    former: AddedLater[Mapping[str, Text] | None] = None
     """Choices that are no longer offered, kept so that existing answers can be displayed."""
-    help: Text | None = field(default=None, metadata=ADDED_LATER)
-    only_if: Condition | None = field(default=None, metadata=ADDED_LATER)
-    minimum: float | None = field(default=None, metadata=ADDED_LATER)
-    maximum: float | None = field(default=None, metadata=ADDED_LATER)
-    min_age: int | None = field(default=None, metadata=ADDED_LATER)
-    max_age: int | None = field(default=None, metadata=ADDED_LATER)
-    allow_later: bool = field(default=False, metadata=ADDED_LATER)
+    help: AddedLater[Text | None] = None
+    only_if: AddedLater[Condition | None] = None
+    minimum: AddedLater[float | None] = None
+    maximum: AddedLater[float | None] = None
+    min_age: AddedLater[int | None] = None
+    max_age: AddedLater[int | None] = None
+    allow_later: AddedLater[bool] = False
     """Whether a required file may be uploaded after ordering."""
-    blank_form: str | None = field(default=None, metadata=ADDED_LATER)
+    blank_form: AddedLater[str | None] = None
     """The URL path of a PDF for people to fill in."""
 
     @property
@@ -106,8 +106,7 @@ class Question:
         return {**self.choices, **(self.former or {})}
 
 
-@dataclass(frozen=True, slots=True)
-class Form:
+class Form(Struct, frozen=True):
     """The questions with their version. Answers to versions from `min_version` on are still accepted."""
 
     version: int = 1
@@ -180,6 +179,6 @@ def skipped_questions(questions: Iterable[Question], answers: Mapping[str, objec
     return skipped
 
 
-def is_asked(question: Question, categories: Collection[str]) -> bool:
+def is_asked(question: Question, ticket_types: Collection[str]) -> bool:
     """Whether the question applies to a ticket with these type and add-on keys. A donation has none."""
-    return any(not question.asked_with or key in question.asked_with for key in categories)
+    return any(not question.asked_with or key in question.asked_with for key in ticket_types)

@@ -6,39 +6,52 @@ declaration.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, fields
-from types import MappingProxyType
-from typing import Final, Literal, TypeVar
+from dataclasses import dataclass
+from typing import Annotated, Final, Literal, TypeVar
 
-T = TypeVar("T", bound=int | None)
+from veltrix.domain.values import Field, fields_of, replace
 
-ADDED_LATER: Final = MappingProxyType({"added_later": True})
-"""Metadata of fields that were added after the first release. Their defaults are not written, so old events
-keep their bytes, and a replay compares equal."""
+T = TypeVar("T")
+
+_ADDED_LATER: Final = "added later"
+
+AddedLater = Annotated[T, _ADDED_LATER]
+"""The type of a field that was added after the first release. Its default is not written, so old events keep
+their bytes, and a replay compares equal."""
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A setting's default and its inclusive range, from `least` to `most`."""
+    """Annotates a field of `EventSpec` as a setting, whose inclusive range is `least` to `most`.
 
-    default: int | None
+    `settings_of` takes `attribute` and `default` from the field.
+    """
+
     since: int
     """The first version of the business rules that supports a value other than the default."""
-    least: Literal[0, 1]
-    most: int
+    least: Literal[0, 1] = 0
+    most: int = 1
+    added_later: bool = True
+    """See `AddedLater`."""
+    attribute: str = ""
+    default: int | None = None
 
     @property
     def is_switch(self) -> bool:
         return isinstance(self.default, bool)
 
 
-def setting(
-    default: T, *, since: int, least: Literal[0, 1] = 0, most: int = 1, added_later: bool = True
-) -> T:
-    """Declare a dataclass field of `EventSpec` as a setting. For `added_later`, see `ADDED_LATER`."""
-    metadata = {"added_later": added_later, "setting": Setting(default, since, least, most)}
-    return field(default=default, metadata=metadata)
+def is_added_later(field: Field) -> bool:
+    return any(
+        mark.added_later if isinstance(mark, Setting) else mark == _ADDED_LATER for mark in field.marks
+    )
 
 
 def settings_of(spec: type) -> dict[str, Setting]:
-    return {entry.name: entry.metadata["setting"] for entry in fields(spec) if "setting" in entry.metadata}
+    """Return the settings by their name in storage, the API and forms."""
+    return {
+        field.stored_name: replace(mark, attribute=field.name, default=field.default)
+        for field in fields_of(spec)
+        for mark in field.marks
+        if isinstance(mark, Setting)
+    }

@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from msgspec import Struct, field
 
 from veltrix.domain import limits
-from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.settings import AddedLater
 from veltrix.domain.events.text import Text
 from veltrix.domain.events.times import EventTime, is_reached
 
 
-@dataclass(frozen=True, slots=True)
-class UnpaidLimit:
+class UnpaidLimit(Struct, frozen=True):
     """How many unpaid tickets one network and one mailbox may have: see `domain/money/unpaid.py`."""
 
     network_percent: int = limits.UNPAID_NETWORK_PERCENT
-    mailbox_seats: int = limits.UNPAID_MAILBOX_SEATS
+    mailbox_tickets: int = field(default=limits.UNPAID_MAILBOX_TICKETS, name="mailbox_seats")
 
 
-@dataclass(frozen=True, slots=True)
-class BankTransfer:
+class BankTransfer(Struct, frozen=True):
     """The terms of payment by bank transfer.
 
     Tickets are held for `days`, with a reminder `remind_days` before the deadline (0 for none). Transfers are
@@ -32,7 +30,7 @@ class BankTransfer:
     remind_days: int = 0
     bic: str = ""
     instructions: Text | None = None
-    ends_days: int = field(default=0, metadata=ADDED_LATER)
+    ends_days: AddedLater[int] = 0
 
     def offered(self, now_ms: int, starts_ms: EventTime) -> bool:
         """Return whether the `ends_days` cut-off is still ahead.
@@ -49,16 +47,14 @@ class BankTransfer:
         return min(due_ms, starts_ms) if since_ms < starts_ms else due_ms
 
 
-@dataclass(frozen=True, slots=True)
-class OnlinePayment:
+class OnlinePayment(Struct, frozen=True):
     """Online payment terms: tickets are held for `minutes`, or `waitlist_minutes` after a waitlist offer."""
 
     minutes: int = limits.ONLINE_HOLD_MINUTES
     waitlist_minutes: int = limits.ONLINE_WAITLIST_HOLD_MINUTES
 
 
-@dataclass(frozen=True, slots=True)
-class PaymentTerms:
+class PaymentTerms(Struct, frozen=True):
     """An event's payment methods. Without any, all tickets must be free.
 
     `cash_at_door` lets helpers take cash for any amount due, whichever method the buyer chose.
@@ -66,35 +62,32 @@ class PaymentTerms:
 
     at_door: bool = False
     transfer: BankTransfer | None = None
-    online: OnlinePayment | None = field(default=None, metadata=ADDED_LATER)
-    cash_at_door: bool = field(default=True, metadata=ADDED_LATER)
+    online: AddedLater[OnlinePayment | None] = None
+    cash_at_door: AddedLater[bool] = True
 
 
-@dataclass(frozen=True, slots=True)
-class QuantityDiscount:
+class QuantityDiscount(Struct, frozen=True):
     """A discount of `percent` for orders with at least `min_tickets` tickets."""
 
     min_tickets: int
     percent: int
     all_tickets: bool = False
     """Whether every ticket is discounted. Otherwise the first `min_tickets - 1` cost the full price."""
-    categories: tuple[str, ...] = ()
+    ticket_types: tuple[str, ...] = field(default=(), name="categories")
     """The keys of the ticket types that count; empty for all."""
 
     def covers(self, ticket_type: str) -> bool:
-        return not self.categories or ticket_type in self.categories
+        return not self.ticket_types or ticket_type in self.ticket_types
 
 
-@dataclass(frozen=True, slots=True)
-class RefundStep:
+class RefundStep(Struct, frozen=True):
     """A refund of `percent` for tickets cancelled at least `hours` before the start."""
 
     hours: int
     percent: int
 
 
-@dataclass(frozen=True, slots=True)
-class RefundCutoff:
+class RefundCutoff(Struct, frozen=True):
     """A postponement at log time `at_ms`, when the start was `left_ms` away (negative once it had passed).
 
     For the orders placed until then, refund steps that end at least so long before the start stay lapsed.
@@ -104,8 +97,7 @@ class RefundCutoff:
     left_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class FullRefund:
+class FullRefund(Struct, frozen=True):
     """The offer of a full refund until `until_ms` after an event was moved.
 
     It applies to registrations made before `before_ms`, a log time that the decider sets.
@@ -113,7 +105,7 @@ class FullRefund:
 
     until_ms: int
     before_ms: int = 0
-    firm_until_ms: int | None = field(default=None, metadata=ADDED_LATER)
+    firm_until_ms: AddedLater[int | None] = None
     """Set for an automatic offer, which an earlier start shortens, but not to before this time."""
 
     @property

@@ -8,7 +8,6 @@ move too, which matters only to the people who have tickets for it.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from msgspec import UNSET, UnsetType
@@ -18,6 +17,7 @@ from veltrix.domain.events.event import Change, Day, Event, EventSpec, EventStat
 from veltrix.domain.events.local_times import local_time
 from veltrix.domain.slots.schedule import ScheduleEntry
 from veltrix.domain.slots.timetable import Slot, compared_slots
+from veltrix.domain.values import replace
 
 
 def announced_changes(

@@ -6,7 +6,7 @@ the given `status`. A kind with a `reason` replaces the usual mail of any fact w
 kinds are chosen in `notices.py`, or sent by a feature itself. A queued mail is called a notice.
 
 Unless a `Layout` says otherwise, a mail shows amounts (`sums`) and the order's link, and an organizer's own
-template can list the tickets (`seats`). `spec.py` documents all options.
+template can list the tickets (`passes_tickets`). `spec.py` documents all options.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class NoticeKind(StrEnum):
     # This mail includes no user input, since a stranger may have entered the address.
     UNVERIFIED = (
         "unverified",
-        MailSpec(Layout(seats=False), status=Status.UNVERIFIED, priority=Priority.TICKET),
+        MailSpec(Layout(passes_tickets=False), status=Status.UNVERIFIED, priority=Priority.TICKET),
     )
     # The following mails are about a draw (a ticket lottery). An entry is an order that takes part in it.
     ENTERED = (
@@ -129,7 +129,7 @@ class NoticeKind(StrEnum):
     ENTRY_READDRESSED = (
         "entry_readdressed",
         MailSpec(
-            Layout(seats=False, sums=False, link=False),
+            Layout(passes_tickets=False, sums=False, link=False),
             status=Status.ENTERED,
             for_entrants=True,
             ends_participation=True,
@@ -182,10 +182,10 @@ class NoticeKind(StrEnum):
             ends_participation=True,
         ),
     )
-    SEAT_CANCELLED = (
+    TICKET_CANCELLED = (
         "seat_cancelled",
         MailSpec(
-            _TICKETS_LAYOUT, fact=FactKind.REGISTRATION_SEAT_CANCELLED, is_receipt=True, about_addon=True
+            _TICKETS_LAYOUT, fact=FactKind.REGISTRATION_TICKET_CANCELLED, is_receipt=True, about_addon=True
         ),
     )
     EXPIRED = (
@@ -237,9 +237,9 @@ class NoticeKind(StrEnum):
     )
     HANDED_OVER = (
         "handed_over",
-        MailSpec(Layout(seats=False, link=False, method=CANCEL), ends_participation=True),
+        MailSpec(Layout(passes_tickets=False, link=False, method=CANCEL), ends_participation=True),
     )
-    SEAT_HANDED_OVER = "seat_handed_over", MailSpec(Layout(tickets=True, sums=False), is_receipt=True)
+    TICKET_HANDED_OVER = "seat_handed_over", MailSpec(Layout(tickets=True, sums=False), is_receipt=True)
     # These two go to an attendee with their own e-mail address, rather than to the buyer.
     TICKET = "ticket", MailSpec(_TICKET_CODES_LAYOUT, status=Status.CONFIRMED, priority=Priority.TICKET)
     TICKET_WITHDRAWN = (
@@ -266,7 +266,7 @@ class NoticeKind(StrEnum):
     )
     TRANSFERRED_EVENT_CANCELLED = (
         "transferred_event_cancelled",
-        MailSpec(Layout(ended=True, seats=False), source=Source.CURRENT_STATE),
+        MailSpec(Layout(ended=True, passes_tickets=False), source=Source.CURRENT_STATE),
     )
     REMINDER = (
         "reminder",

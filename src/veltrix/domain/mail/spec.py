@@ -71,7 +71,7 @@ class Layout:
     """Whether the built-in text shows the ticket codes."""
     sums: bool = True
     """Whether the built-in text shows amounts."""
-    seats: bool = True
+    passes_tickets: bool = True
     """Whether the tickets are passed to an organizer's custom template."""
     link: bool = True
     deadline: bool = False

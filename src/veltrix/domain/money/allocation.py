@@ -8,14 +8,13 @@ money received into pots (`Pot`) that say what it counts as. For example:
 3. The organizer sets a fee of €5, so €5 move to `FEE`, and €15 are `OWED` to Ada.
 
 If Ada transfers her tickets to Ben, her money must stay apart from his, so each has an `order` id. A charge
-is thus keyed by a `Claim`: ticket number (`seat`), order and pot. Money is keyed by a `Position`, which also
-names the payment that it came from.
+is thus keyed by a `Claim`: ticket number (`ticket_number`), order and pot. Money is keyed by a `Position`,
+which also names the payment that it came from.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -27,6 +26,7 @@ from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import coin_minor
 from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
+from veltrix.domain.values import replace
 
 _ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
 _NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
@@ -47,7 +47,7 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
         if registration.account is UNSET and not registration.has_price():
             return
         books = bookkeeper_of(registration)
-    for ticket in registration.seats:
+    for ticket in registration.items:
         _charge_ticket(books, event, registration, ticket)
     if books.funds:
         _release_excess(books, registration)
@@ -126,12 +126,12 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
     if ticket.donation and ticket.kept_minor and books.keeps_donations:
         price_minor, fee_minor = ticket.kept_minor, fee_minor - ticket.kept_minor
         _donate_undecided(books, ticket)
-    claims = [claim for claim in books.charges if claim.seat == ticket.number]
+    claims = [claim for claim in books.charges if claim.ticket_number == ticket.number]
     if not (claims or price_minor or fee_minor):
         return
     # `rates` holds (ticket type, VAT rates). A charged ticket keeps its rates until its type changes.
-    if not claims or ticket.number not in books.rates or books.rates[ticket.number][0] != ticket.category:
-        books.rates[ticket.number] = ticket.category, rates_of(event.spec.ticket_type(ticket.category))
+    if not claims or ticket.number not in books.rates or books.rates[ticket.number][0] != ticket.ticket_type:
+        books.rates[ticket.number] = ticket.ticket_type, rates_of(event.spec.ticket_type(ticket.ticket_type))
     # The amount by which each order's price falls, which determines its share of a new fee.
     fee_weights = Counter[str]()
     price_claims = [claim for claim in claims if claim.pot is Pot.PRICE]
@@ -167,7 +167,7 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
 def _donate_undecided(books: Bookkeeper, donation: Ticket) -> None:
     """Make a kept donation's undecided money a donation again, of the order that gave it."""
     for position, amount_minor in list(books.funds.items()):
-        if (position.seat, position.pot) == (donation.number, Pot.UNDECIDED):
+        if (position.ticket_number, position.pot) == (donation.number, Pot.UNDECIDED):
             donated = position._replace(pot=Pot.PRICE)
             books.move(position, donated, amount_minor)
             books.charge(donated.claim, amount_minor)
@@ -202,9 +202,10 @@ def _release_excess(books: Bookkeeper, registration: Registration) -> None:
 
     Add-ons that are only reserved release all their money, because they are paid last.
     """
-    reserved_addons = {ticket.number for ticket in registration.seats if ticket.held_until_ms is not None}
+    reserved_addons = {ticket.number for ticket in registration.items if ticket.held_until_ms is not None}
     uncovered = {
-        claim: 0 if claim.seat in reserved_addons else minor for claim, minor in books.charges.items()
+        claim: 0 if claim.ticket_number in reserved_addons else minor
+        for claim, minor in books.charges.items()
     }
     for position, amount_minor in list(books.funds.items()):
         if position.pot in (Pot.PRICE, Pot.FEE):
@@ -222,25 +223,31 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
     for position, amount_minor in books.funds.items():
         unpaid[position.claim] -= amount_minor
     payment_priority = {
-        ticket.number: (ticket.held_until_ms is not None, ticket.number) for ticket in registration.seats
+        ticket.number: (ticket.held_until_ms is not None, ticket.number) for ticket in registration.items
     }
     claims = [claim for claim, minor in unpaid.items() if minor > 0 and claim.pot is not Pot.UNDECIDED]
-    claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, payment_priority[claim.seat]))
+    claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, payment_priority[claim.ticket_number]))
     for claim in claims:
         if claim.pot is Pot.FEE:
             own_positions = [
-                position for position in _free_positions(books, claim.seat) if position.order == claim.order
+                position
+                for position in _free_positions(books, claim.ticket_number)
+                if position.order == claim.order
             ]
             for position, part_minor in _proportional_shares(
                 books, registration, own_positions, unpaid[claim]
             ):
                 books.move(
-                    position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor
+                    position,
+                    Position(position.payment, claim.pot, claim.ticket_number, claim.order),
+                    part_minor,
                 )
                 unpaid[claim] -= part_minor
     for claim in claims:
         for position, part_minor in take_in_order(unpaid[claim], _usable_funds(books, claim)):
-            books.move(position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor)
+            books.move(
+                position, Position(position.payment, claim.pot, claim.ticket_number, claim.order), part_minor
+            )
 
 
 def _free_positions(books: Bookkeeper, ticket_number: int) -> list[Position]:
@@ -248,7 +255,7 @@ def _free_positions(books: Bookkeeper, ticket_number: int) -> list[Position]:
     return [
         position
         for position in books.funds
-        if position.seat == ticket_number and position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
+        if position.ticket_number == ticket_number and position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
     ]
 
 
@@ -259,7 +266,7 @@ def _proportional_shares(
     available = {position: books.funds[position] for position in positions}
     if amount_minor >= sum(available.values()):
         return list(available.items())
-    parts = split_proportionally(amount_minor, available, coin_minor(registration.seats[0].currency))
+    parts = split_proportionally(amount_minor, available, coin_minor(registration.items[0].currency))
     if any(part_minor > available[position] for position, part_minor in parts.items()):
         parts = split_proportionally(amount_minor, available)  # rounding to coins overdrew a position
     return list(parts.items())
@@ -272,14 +279,16 @@ def _usable_funds(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]
     def may_pay(position: Position) -> bool:
         """Whether the money is new, was just released by this ticket, or is the holder's or the debtor's."""
         # Ticket number 0 marks money that has never paid for any ticket.
-        if position.pot is Pot.UNASSIGNED and position.seat in (0, claim.seat):
+        if position.pot is Pot.UNASSIGNED and position.ticket_number in (0, claim.ticket_number):
             return True
-        if position.pot is Pot.UNDECIDED and claim.pot is Pot.FEE and position.seat == 0:
+        if position.pot is Pot.UNDECIDED and claim.pot is Pot.FEE and position.ticket_number == 0:
             return True
         return books.payments[position.payment].payer in (books.order, claim.order)
 
     positions = [position for position in books.funds if position.pot in pots and may_pay(position)]
-    positions.sort(key=lambda position: (pots.index(position.pot), position.seat != claim.seat))
+    positions.sort(
+        key=lambda position: (pots.index(position.pot), position.ticket_number != claim.ticket_number)
+    )
     return [(position, books.funds[position]) for position in positions]
 
 
@@ -288,10 +297,10 @@ def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
     for claim, charged_minor in list(books.charges.items()):
         if claim.pot is Pot.FEE and (unpaid_minor := charged_minor - books.paid_minor(claim)):
             books.charge(claim, -unpaid_minor)
-            unpaid[claim.seat] += unpaid_minor
+            unpaid[claim.ticket_number] += unpaid_minor
     if unpaid:
-        registration.seats = tuple(
-            with_lower_fee(ticket, unpaid[ticket.number]) for ticket in registration.seats
+        registration.items = tuple(
+            with_lower_fee(ticket, unpaid[ticket.number]) for ticket in registration.items
         )
 
 
@@ -304,12 +313,12 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
     cancelled event, cannot be retained.
     """
     ticket_numbers = {
-        position.seat for position in books.funds if position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
+        position.ticket_number for position in books.funds if position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
     }
     if not ticket_numbers:
         return
     has_expired = registration.status is RegistrationStatus.EXPIRED
-    limits_minor = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats}
+    limits_minor = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.items}
     unused_limit_minor = sum(limits_minor.values())
     for ticket_number in sorted(ticket_numbers, reverse=True):
         positions = _free_positions(books, ticket_number)
@@ -380,7 +389,7 @@ def _charge_undecided(books: Bookkeeper, registration: Registration) -> None:
     undecided = Counter[Claim]()
     if registration.status is not RegistrationStatus.EXPIRED:
         for position, amount_minor in books.funds.items():
-            if position.pot is Pot.UNDECIDED and position.seat in books.rates:
+            if position.pot is Pot.UNDECIDED and position.ticket_number in books.rates:
                 undecided[position.claim] += amount_minor
     for claim in [*undecided, *books.charges]:
         if claim.pot is Pot.UNDECIDED:

@@ -37,7 +37,7 @@ _REFUND_POT_ORDER: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
 class Claim(NamedTuple):
     """The key of a charge: who is charged for what."""
 
-    seat: int
+    ticket_number: int
     """The ticket's number."""
     order: str
     pot: Pot
@@ -48,7 +48,7 @@ class Position(NamedTuple):
 
     payment: str
     pot: Pot
-    seat: int
+    ticket_number: int
     """The number of the ticket that the money pays or once paid for; 0 if there is none."""
     order: str
     refund: str = ""
@@ -56,11 +56,11 @@ class Position(NamedTuple):
 
     @property
     def claim(self) -> Claim:
-        return Claim(self.seat, self.order, self.pot)
+        return Claim(self.ticket_number, self.order, self.pot)
 
 
 def position_of(funds: Funds) -> Position:
-    return Position(funds.payment, funds.pot, funds.seat, funds.order, funds.refund)
+    return Position(funds.payment, funds.pot, funds.ticket_number, funds.order, funds.refund)
 
 
 class Bookkeeper:
@@ -73,8 +73,8 @@ class Bookkeeper:
         self.rates: dict[int, tuple[str, Rates]] = {}
         """The type and VAT rates of each ticket, as they were when it was charged."""
         for charge in account.charges:
-            self.charges[Claim(charge.seat, charge.order, charge.pot)] = charge.amount_minor
-            self.rates[charge.seat] = charge.category, charge.rates
+            self.charges[Claim(charge.ticket_number, charge.order, charge.pot)] = charge.amount_minor
+            self.rates[charge.ticket_number] = charge.ticket_type, charge.rates
         self.funds = {position_of(funds): funds.amount_minor for funds in account.funds}
         self.payments = {payment.id: payment for payment in account.payments}
         self.refunds = {refund.id: refund for refund in account.refunds}
@@ -86,7 +86,7 @@ class Bookkeeper:
         self._separates_test_money = account.separates_test_money
         self.keeps_donations = account.keeps_donations
         self.lapsed = {
-            Claim(price.seat, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
+            Claim(price.ticket_number, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
         }
         """The prices charged to previous holders until a reservation expired or the event was cancelled."""
 
@@ -96,7 +96,7 @@ class Bookkeeper:
             self.order,
             tuple(
                 [
-                    TicketCharge(*claim, minor, *self.rates[claim.seat])
+                    TicketCharge(*claim, minor, *self.rates[claim.ticket_number])
                     for claim, minor in self.charges.items()
                 ]
             ),
@@ -106,7 +106,9 @@ class Bookkeeper:
             tuple(self.buyers.values()),
             self.rebooked,
             self.origin,
-            tuple([LapsedPrice(claim.seat, claim.order, minor) for claim, minor in self.lapsed.items()]),
+            tuple(
+                [LapsedPrice(claim.ticket_number, claim.order, minor) for claim, minor in self.lapsed.items()]
+            ),
             tuple(self.disputes.values()),
             # The ids of the test-mode payments that remain. Most accounts have none, and skip the search.
             self.test_payments
@@ -132,7 +134,7 @@ class Bookkeeper:
         lapsed_limits = [
             (claim, self.lapsed.pop(claim) - self.charges.get(claim, 0))
             for claim in list(self.lapsed)
-            if claim.seat == ticket_number
+            if claim.ticket_number == ticket_number
         ]
         current_holder_limit = Claim(ticket_number, self.order, Pot.PRICE), amount_minor
         for claim, part_minor in take_in_order(amount_minor, [*lapsed_limits, current_holder_limit]):
@@ -163,7 +165,9 @@ class Bookkeeper:
         """Add money that arrives. Several shares of one payment may arrive one after the other."""
         known = self.payments.get(payment.id) or replace(payment, arrived_minor=0)
         self.payments[payment.id] = replace(known, arrived_minor=known.arrived_minor + payment.arrived_minor)
-        self.post(Position(payment.id, Pot.UNASSIGNED, seat=0, order=known.payer), payment.arrived_minor)
+        self.post(
+            Position(payment.id, Pot.UNASSIGNED, ticket_number=0, order=known.payer), payment.arrived_minor
+        )
 
     def refundable(self, preferred: Collection[str] = ()) -> list[Position]:
         """Return the refundable positions in the order in which a refund uses them.
@@ -205,11 +209,14 @@ class Bookkeeper:
         Partial payments move with them and keep their payer.
         """
         for claim, amount_minor in list(self.charges.items()):
-            if claim.seat in ticket_numbers and (claim.order, claim.pot) == (self.order, Pot.PRICE):
+            if claim.ticket_number in ticket_numbers and (claim.order, claim.pot) == (self.order, Pot.PRICE):
                 self.charge(claim, -amount_minor)
                 self.charge(claim._replace(order=order), amount_minor)
         for position, amount_minor in list(self.funds.items()):
-            if position.seat in ticket_numbers and (position.order, position.pot) == (self.order, Pot.PRICE):
+            if position.ticket_number in ticket_numbers and (position.order, position.pot) == (
+                self.order,
+                Pot.PRICE,
+            ):
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
@@ -221,20 +228,24 @@ class Bookkeeper:
         # A handover numbers its tickets 1, 2, 3, because they get new numbers at the target.
         handover_numbers = {ticket_number: number for number, ticket_number in enumerate(prices_minor, 1)}
         self.lapsed = {
-            claim: minor for claim, minor in self.lapsed.items() if claim.seat not in handover_numbers
+            claim: minor
+            for claim, minor in self.lapsed.items()
+            if claim.ticket_number not in handover_numbers
         }
         charges = []
         for claim, amount_minor in list(self.charges.items()):
-            if claim.seat in handover_numbers and claim.pot is Pot.PRICE:
+            if claim.ticket_number in handover_numbers and claim.pot is Pot.PRICE:
                 self.charge(claim, -amount_minor)
-                rates = self.rates[claim.seat]
+                rates = self.rates[claim.ticket_number]
                 charges.append(
-                    TicketCharge(handover_numbers[claim.seat], claim.order, claim.pot, amount_minor, *rates)
+                    TicketCharge(
+                        handover_numbers[claim.ticket_number], claim.order, claim.pot, amount_minor, *rates
+                    )
                 )
         positions = [
             position
             for position in self.funds
-            if position.seat in handover_numbers and position.pot is Pot.PRICE
+            if position.ticket_number in handover_numbers and position.pot is Pot.PRICE
         ]
         parts = self.withdraw(sum(self.funds.values()), positions)
         payment_ids = {part.payment for part in parts}
@@ -242,7 +253,7 @@ class Bookkeeper:
             to,
             tuple(prices_minor.values()),
             tuple(charges),
-            tuple(replace(part, seat=handover_numbers[part.seat]) for part in parts),
+            tuple(replace(part, ticket_number=handover_numbers[part.ticket_number]) for part in parts),
             tuple(
                 replace(payment, arrived_minor=0)
                 for payment in self.payments.values()
@@ -256,16 +267,21 @@ class Bookkeeper:
         funds.
         """
         for claim in [
-            claim for claim in self.charges if claim.seat in ticket_numbers and claim.pot is Pot.PRICE
+            claim
+            for claim in self.charges
+            if claim.ticket_number in ticket_numbers and claim.pot is Pot.PRICE
         ]:
             del self.charges[claim]
         for charge in handover.charges:
-            ticket_number = ticket_numbers[charge.seat - 1]
-            self.rates[ticket_number] = charge.category, charge.rates
+            ticket_number = ticket_numbers[charge.ticket_number - 1]
+            self.rates[ticket_number] = charge.ticket_type, charge.rates
             self.charge(Claim(ticket_number, charge.order, charge.pot), charge.amount_minor)
         for payment in handover.payments:
             self.payments.setdefault(payment.id, payment)
         for funds in handover.funds:
-            self.post(position_of(funds)._replace(seat=ticket_numbers[funds.seat - 1]), funds.amount_minor)
+            self.post(
+                position_of(funds)._replace(ticket_number=ticket_numbers[funds.ticket_number - 1]),
+                funds.amount_minor,
+            )
         self.buyers |= {buyer.order: buyer for buyer in handover.buyers if buyer.order != self.order}
         self.origin = handover.buyers[-1].registration  # `hand_over` lists the current holder last

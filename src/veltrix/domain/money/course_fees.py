@@ -4,8 +4,8 @@ Each occurrence has its own registration, and payments cover the earliest occurr
 evenings cost 40 each, the fee is 25 %, and the buyer has paid 40. The second evening has no money for its fee
 of 10, so the first evening bears the whole fee of 20.
 
-`Registration.seats` holds the tickets. `kept_minor` is a fee already charged, `promised_minor` a guaranteed
-refund, and `spendable_minor()` the money paid that is available for prices and fees.
+`kept_minor` is a fee already charged, `promised_minor` a guaranteed refund, and `spendable_minor()` the money
+paid that is available for prices and fees.
 
 The payment is not spread over all occurrences instead, because that would book money that never moved.
 """
@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
 from msgspec import UNSET
@@ -22,6 +21,7 @@ from msgspec import UNSET
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.refunds import cancellation_refund_percent, refund_minor, ticket_refund_minor
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
+from veltrix.domain.values import replace
 
 
 def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: int) -> dict[str, int]:
@@ -84,7 +84,7 @@ def with_fee(
     available_minor = max(0, registration.spendable_minor() - registration.kept_minor())
     priced = _priced_tickets(registration)
     tickets = []
-    for ticket in registration.seats:
+    for ticket in registration.items:
         if ticket not in priced or ticket in spared:
             tickets.append(ticket)
             continue
@@ -103,7 +103,7 @@ def reopen_unpaid_fees(registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets with their unpaid fees reset to undecided, as needed after a late payment."""
     return tuple(
         replace(ticket, kept_minor=UNSET) if (ticket.kept_minor or 0) < _max_fee_minor(ticket) else ticket
-        for ticket in registration.seats
+        for ticket in registration.items
     )
 
 
@@ -114,8 +114,8 @@ def never_paid_minor(registration: Registration, received_minor: int) -> tuple[i
     """
     if registration.payment is UNSET or registration.status is not RegistrationStatus.CANCELLED:
         return 0, 0
-    price_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
-    fee_minor = sum(map(_max_fee_minor, registration.seats))
+    price_minor = sum(ticket.price_minor for ticket in registration.items if ticket.has_place)
+    fee_minor = sum(map(_max_fee_minor, registration.items))
     return max(0, fee_minor - received_minor), max(0, price_minor - received_minor)
 
 
@@ -134,7 +134,7 @@ def _priced_tickets(registration: Registration) -> list[Ticket]:
         return []
     return [
         ticket
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.has_place
         and ticket.held_until_ms is None
         and ticket.price_minor

@@ -5,14 +5,13 @@ sends a `RefundDay` command for each registration, which takes €22.50 off the 
 "refunded": it is listed in `payment.refunded_days`, so that it is not taken off twice. Any other command
 about her registration applies the reduction first, so no rule depends on the job's progress.
 
-This module only lowers the prices of the tickets (`Registration.seats`); add-ons keep theirs.
-`allocation.settle` then determines who gets money back or owes less.
+This module only lowers the prices of the tickets; add-ons keep theirs. `allocation.settle` then determines
+who gets money back or owes less.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -20,6 +19,7 @@ from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import bought_ms, part_minor
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 
 
 def pending_reductions(spec: EventSpec, day: Day, registration: Registration) -> dict[int, int]:
@@ -37,7 +37,7 @@ def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
     """Apply pending reductions to a reactivated or draft registration, without a `RefundDay` command."""
     for day in spec.days:
         if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
-            after.seats = tuple(apply_reduction(ticket, reductions) for ticket in after.seats)
+            after.items = tuple(apply_reduction(ticket, reductions) for ticket in after.items)
             after.payment = replace(
                 after.payment, refunded_days=(*(after.payment.refunded_days or ()), day.key)
             )
@@ -82,7 +82,7 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
     excluded_days = _days_excluded_from_price(event, registration)
     if not excluded_days or ticket.addon is not UNSET:
         return ticket
-    ticket_type = event.spec.ticket_type(ticket.category)
+    ticket_type = event.spec.ticket_type(ticket.ticket_type)
     if ticket.late_join and ticket_type and ticket_type.minimum_minor is not None:
         # A late joiner normally pays only for the remaining days (`late_join.days`). A pay-what-you-want
         # price, which has a minimum, is not prorated, so it still includes the days refunded before joining.
@@ -156,7 +156,7 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Ticket) -> 
     return [
         day
         for day in spec.days
-        if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.category,))
+        if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.ticket_type,))
         if not (ticket.donation or _is_exempt_from_refund(spec, ticket, day))
     ]
 

@@ -6,9 +6,9 @@ refunds it (`waive_undecided`) or keeps it (`retain_undecided`). A fee never exc
 What is kept of a donation is decided in the same way, but `allocation.py` charges it as a donation.
 
 The functions get a registration `before` and `after` a change, such as cancelling the tickets with these
-`numbers`, and modify the tickets (`seats`) of `after`. The caller then runs `allocation.settle`, which sorts
-the money paid into pots to match: €10 into `Pot.FEE`, and €30 into `Pot.OWED`. Partial refunds skip the
-items whose numbers are in `spared`.
+`numbers`, and modify the tickets of `after`. The caller then runs `allocation.settle`, which sorts the money
+paid into pots to match: €10 into `Pot.FEE`, and €30 into `Pot.OWED`. Partial refunds skip the items whose
+numbers are in `spared`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Set
 from copy import copy
-from dataclasses import replace
 from itertools import takewhile
 
 from msgspec import UNSET
@@ -50,6 +49,7 @@ from veltrix.domain.slots.schedule import (
     stranded_tickets,
     tickets_in_slots,
 )
+from veltrix.domain.values import replace
 
 
 def apply_return(event: Event, before: Registration, after: Registration, verdict: ReturnVerdict) -> set[int]:
@@ -61,8 +61,8 @@ def apply_return(event: Event, before: Registration, after: Registration, verdic
     if all(item.number in numbers for item in before.tickets_and_donations()):
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     else:
-        after.seats = tuple(
-            replace(item, active=False) if item.number in numbers else item for item in after.seats
+        after.items = tuple(
+            replace(item, active=False) if item.number in numbers else item for item in after.items
         )
     numbers = _waive_fees_for_cancelled_times(event, before, after, numbers).difference(verdict.unpromised)
     if verdict.by is not ReturnedBy.ORGANIZER:
@@ -85,7 +85,7 @@ def _waive_fees_for_cancelled_times(
             after,
             {
                 ticket.number: 0
-                for ticket in before.seats
+                for ticket in before.items
                 if ticket.number in affected_numbers and ticket.price_minor
             },
         )
@@ -101,7 +101,7 @@ def _charge_cancellation_fees(
     numbers = numbers & percents.keys()
     if not numbers or after.payment is UNSET:
         return
-    cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
+    cancelled = [ticket for ticket in before.items if ticket.number in numbers and ticket.price_minor]
     # First find out how much would be refunded without fees. The fees can take at most that amount.
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
     available_minor = _released_minor(event, after)
@@ -116,7 +116,7 @@ def _charge_cancellation_fees(
 
 def _promise_refunds(after: Registration, numbers: Set[int], percents: Mapping[int, int]) -> None:
     """Promise the refund of the terms for tickets that the organizer cancels, who decides about the rest."""
-    tickets = list(after.seats)
+    tickets = list(after.items)
     for index, ticket in enumerate(tickets):
         percent = percents.get(ticket.number)
         if percent and ticket.number in numbers and is_undecided(after, ticket):
@@ -127,7 +127,7 @@ def _promise_refunds(after: Registration, numbers: Set[int], percents: Mapping[i
                 if is_full_refund
                 else replace(ticket, promised_minor=promised_minor)
             )
-    after.seats = tuple(tickets)
+    after.items = tuple(tickets)
 
 
 def charge_downgrade_fee(
@@ -138,7 +138,7 @@ def charge_downgrade_fee(
     Otherwise a downgrade would avoid the cancellation fee. From €40 to €20 at a 75% refund, the fee is €5.
     """
     old_ticket, new_ticket = (
-        next(ticket for ticket in version.seats if ticket.number == number) for version in (before, after)
+        next(ticket for ticket in version.items if ticket.number == number) for version in (before, after)
     )
     difference_minor = old_ticket.price_minor - new_ticket.price_minor
     is_exempt = old_ticket.donation and rules >= Fix.DONATION_IS_NO_FEE.since
@@ -166,7 +166,7 @@ def charge_downgrade_fee(
         new_ticket = replace(
             new_ticket, downgrade_fee_minor=(new_ticket.downgrade_fee_minor or 0) + retained_minor
         )
-    after.seats = tuple(new_ticket if ticket.number == number else ticket for ticket in after.seats)
+    after.items = tuple(new_ticket if ticket.number == number else ticket for ticket in after.items)
 
 
 def waive_undecided(event: Event, after: Registration) -> None:
@@ -174,11 +174,11 @@ def waive_undecided(event: Event, after: Registration) -> None:
     is_event_cancelled = event.status is EventStatus.CANCELLED
     waived = [
         ticket.number
-        for ticket in after.seats
+        for ticket in after.items
         if is_undecided(after, ticket)
         or (is_event_cancelled and ticket.price_minor and is_charged(after, ticket))
     ]
-    after.seats = tuple(replace(ticket, downgrade_minor=UNSET) for ticket in after.seats)
+    after.items = tuple(replace(ticket, downgrade_minor=UNSET) for ticket in after.items)
     set_fees(after, dict.fromkeys(waived, 0))
 
 
@@ -192,8 +192,8 @@ def retain_undecided(after: Registration) -> None:
     undecided_by_ticket = Counter[int]()
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.UNDECIDED:
-            undecided_by_ticket[funds.seat] += funds.amount_minor
-    tickets = list(after.seats)
+            undecided_by_ticket[funds.ticket_number] += funds.amount_minor
+    tickets = list(after.items)
     for index, ticket in reversed(list(enumerate(tickets))):
         late_minor = min(
             undecided_by_ticket[0], retainable_minor(after, ticket) - undecided_by_ticket[ticket.number]
@@ -209,19 +209,19 @@ def retain_undecided(after: Registration) -> None:
             downgrade_minor=UNSET,
             downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + downgrade_part_minor or UNSET,
         )
-    after.seats = tuple(tickets)
+    after.items = tuple(tickets)
 
 
 def reduce_prices(after: Registration, percent: int, spared: Set[int]) -> None:
     """Take a percentage off the price of the confirmed tickets. They stay valid."""
-    after.seats = tuple(
+    after.items = tuple(
         replace(
             ticket,
             price_minor=ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency),
         )
         if is_confirmed_ticket(after, ticket) and ticket.number not in spared
         else ticket
-        for ticket in after.seats
+        for ticket in after.items
     )
 
 
@@ -229,7 +229,7 @@ def refund_part(after: Registration, percent: int, spared: Set[int]) -> None:
     """Mark a percentage of each ticket's price as owed at a cancelled event, up to the money still held."""
     books = bookkeeper_of(after)
     fees = {}
-    for ticket in after.seats:
+    for ticket in after.items:
         if after.status not in SEATED or not ticket.has_place or ticket.number in spared:
             continue
         amount_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
@@ -238,7 +238,7 @@ def refund_part(after: Registration, percent: int, spared: Set[int]) -> None:
         price_positions = [
             position
             for position in books.refundable()
-            if (position.seat, position.pot) == (ticket.number, Pot.PRICE)
+            if (position.ticket_number, position.pot) == (ticket.number, Pot.PRICE)
         ]
         for part in books.withdraw(amount_minor, price_positions):
             books.post(position_of(part)._replace(pot=Pot.OWED), part.amount_minor)
@@ -266,11 +266,11 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
     refunded_keys = {day.key for day in refunded_days if rules >= Fix.SLOTS_OF_REFUNDED_DAYS.since}
     missed_addons = {
         item.number
-        for item in after.seats
+        for item in after.items
         if item.addon and (entry := slot_entry(spec, item)) and entry.day in refunded_keys
         if not is_attended(spec, after, item)
     }
-    for ticket in after.seats:
+    for ticket in after.items:
         if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared:
             percent = cancellation_refund_percent(spec, after, event.changed_ms, ticket) or 0
             is_used = (
@@ -294,16 +294,16 @@ def refund_unused(after: Registration, spared: Set[int]) -> None:
     used = used_items(after)
     fees = {
         ticket.number: ticket.price_minor if ticket.number in used else 0
-        for ticket in after.seats
+        for ticket in after.items
         if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared
     }
     set_fees(after, fees)
 
 
 def set_fees(after: Registration, fees: dict[int, int]) -> None:
-    after.seats = tuple(
+    after.items = tuple(
         replace(ticket, kept_minor=fees[ticket.number]) if ticket.number in fees else ticket
-        for ticket in after.seats
+        for ticket in after.items
     )
 
 

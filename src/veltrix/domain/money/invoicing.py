@@ -1,15 +1,14 @@
 """Computes the totals and taxes of invoice lines.
 
 Prices include tax. Tax is computed once per rate, from the sum, and the rounding remainder is distributed
-over the lines. A line's `seats` are the numbers of its tickets, so their count is its quantity. `tax_bp` is a
-rate in basis points.
+over the lines. A line's quantity is the count of its `ticket_numbers`. `tax_bp` is a rate in basis points.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -17,6 +16,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.events.event import TicketType
 from veltrix.domain.orders.registration import EncryptedPayload, Invoice, InvoiceLine, Registration
+from veltrix.domain.values import replace
 
 _HUNDRED_PERCENT_BP = 10_000
 
@@ -60,7 +60,7 @@ class InvoiceCharges(NamedTuple):
 
 
 def tickets_on(invoices: Iterable[Invoice]) -> set[int]:
-    return {number for invoice in invoices for line in invoice.lines for number in line.seats}
+    return {number for invoice in invoices for line in invoice.lines for number in line.ticket_numbers}
 
 
 def tax_in(gross_minor: int, tax_bp: int) -> int:
@@ -73,7 +73,7 @@ def rate_sums(lines: Iterable[InvoiceLine]) -> list[RateSum]:
     """The sums for each tax rate, the lowest rate first."""
     gross: dict[int, int] = {}
     for line in lines:
-        gross[line.tax_bp] = gross.get(line.tax_bp, 0) + line.price_minor * len(line.seats)
+        gross[line.tax_bp] = gross.get(line.tax_bp, 0) + line.price_minor * len(line.ticket_numbers)
     sums = []
     for tax_bp, gross_minor in sorted(gross.items()):
         tax_minor = tax_in(gross_minor, tax_bp)
@@ -90,7 +90,7 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
         for index, line in enumerate(lines):
             if line.tax_bp == rate_sum.tax_bp:
                 nets[index], remainder = divmod(
-                    line.price_minor * len(line.seats) * _HUNDRED_PERCENT_BP, gross_bp
+                    line.price_minor * len(line.ticket_numbers) * _HUNDRED_PERCENT_BP, gross_bp
                 )
                 remainders.append((-remainder, index))
         undistributed_minor = rate_sum.net_minor - sum(nets[index] for _, index in remainders)
@@ -101,7 +101,7 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
 
 def total_of(lines: Iterable[InvoiceLine]) -> int:
     """The sum with taxes."""
-    return sum(line.price_minor * len(line.seats) for line in lines)
+    return sum(line.price_minor * len(line.ticket_numbers) for line in lines)
 
 
 def net_total(lines: Iterable[InvoiceLine]) -> int:
@@ -128,20 +128,20 @@ def is_wrongly_marked_paid(invoice: Invoice, paid_minor: int) -> bool:
 def invoice_payload(registration: Registration, invoice: Invoice) -> EncryptedPayload:
     """Return the encrypted payload that holds the invoice's seller, buyer and attendee names.
 
-    A document without a payload (`box`) of its own uses that of the previous invoice or credit note.
+    A document without a payload of its own uses that of the previous invoice or credit note.
     """
     documents = registration.invoices or ()
     documents_so_far = documents[: documents.index(invoice) + 1]
-    return next(document.box for document in reversed(documents_so_far) if document.box is not UNSET)
+    return next(document.payload for document in reversed(documents_so_far) if document.payload is not UNSET)
 
 
 def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLine, ...]:
     """Return the lines for tickets outside `registration`, which is the registration that stores the
     invoice.
     """
-    own_numbers = {ticket.number for ticket in registration.seats}
+    own_numbers = {ticket.number for ticket in registration.items}
     # Only lines of other registrations name an event. Older invoices name none, so numbers are compared too.
-    return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own_numbers)
+    return tuple(line for line in invoice.lines if line.event or line.ticket_numbers[0] not in own_numbers)
 
 
 def spans_other_registrations(invoice: Invoice, registration: Registration) -> bool:
@@ -157,15 +157,19 @@ def is_rebooked(registration: Registration) -> bool:
 
 def transferred_ticket_numbers(registration: Registration) -> list[int]:
     """Return the numbers of the tickets that were transferred to registrations of their own."""
-    return [ticket.number for ticket in registration.seats if ticket.passed_on is True]
+    return [ticket.number for ticket in registration.items if ticket.passed_on is True]
 
 
-def without_tickets(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
+def without_tickets(lines: Iterable[InvoiceLine], ticket_numbers: Collection[int]) -> tuple[InvoiceLine, ...]:
     """Return the invoice lines without the tickets with these numbers."""
     rest = (
-        replace(line, seats=tuple(number for number in line.seats if number not in seats)) for line in lines
+        replace(
+            line,
+            ticket_numbers=tuple(number for number in line.ticket_numbers if number not in ticket_numbers),
+        )
+        for line in lines
     )
-    return tuple(line for line in rest if line.seats)
+    return tuple(line for line in rest if line.ticket_numbers)
 
 
 def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
@@ -195,7 +199,8 @@ def amounts_of(
     """
     amounts = Counter[tuple[str, int, str]]()
     for line in lines:
-        tax_bp = line.tax_bp if line.category in by_rate else 0
-        for number in line.seats:
-            amounts[line.event or (events or {}).get(number, ""), tax_bp, line.category] += line.price_minor
+        tax_bp = line.tax_bp if line.ticket_type in by_rate else 0
+        for number in line.ticket_numbers:
+            event = line.event or (events or {}).get(number, "")
+            amounts[event, tax_bp, line.ticket_type] += line.price_minor
     return +amounts

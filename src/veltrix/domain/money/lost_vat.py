@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Pot, Rates, TicketCharge
@@ -24,6 +24,7 @@ from veltrix.domain.money.invoicing import tax_in
 from veltrix.domain.money.lost_vat_survey import TicketKey, VatSurvey, charges_by_key, rates_by_key
 from veltrix.domain.money.vat import history_after, type_as_sold, with_corrected_rates, with_rates
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.values import replace
 
 
 @dataclass(slots=True)
@@ -98,7 +99,7 @@ class VatReconstruction:
             )
             history = history_after(before, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
         self.event, self._recorded_history = replace(after, vat=history), after.vat
-        if after.spec.categories != before.spec.categories:
+        if after.spec.ticket_types != before.spec.ticket_types:
             for sale in self._sales.values():
                 sale.right = with_corrected_rates(self.event, sale.right)
 
@@ -106,7 +107,9 @@ class VatReconstruction:
         before = self._sales.get(order.id)
         earlier = before.right if before else Account(account.order)
         rates = {
-            charge.seat: charge.rates for charge in earlier.charges if _is_still_charged(charge, account)
+            charge.ticket_number: charge.rates
+            for charge in earlier.charges
+            if _is_still_charged(charge, account)
         }
         if kind is FactKind.REGISTRATION_RECEIVED:
             rates = _on_arrival(account, self._transferred)
@@ -114,8 +117,8 @@ class VatReconstruction:
             rates = _on_arrival(account, self._survey.departures.get(account.origin, {}))
         right = with_corrected_rates(self.event, with_rates(account, rates))
         self._sales[order.id] = _Sale(order.version, order.is_test_mode, account, right)
-        gone = {ticket.number for ticket in order.seats if ticket.passed_on}
-        self._transferred = rates_by_key(charge for charge in earlier.charges if charge.seat in gone)
+        gone = {ticket.number for ticket in order.items if ticket.passed_on}
+        self._transferred = rates_by_key(charge for charge in earlier.charges if charge.ticket_number in gone)
         if account.rebooked and account.rebooked != earlier.rebooked:
             self._survey.departures[order.id] = rates_by_key(account.rebooked.charges) | rates_by_key(
                 earlier.charges
@@ -123,13 +126,18 @@ class VatReconstruction:
 
 
 def _is_still_charged(charge: TicketCharge, account: Account) -> bool:
-    return any((other.seat, other.category) == (charge.seat, charge.category) for other in account.charges)
+    return any(
+        (other.ticket_number, other.ticket_type) == (charge.ticket_number, charge.ticket_type)
+        for other in account.charges
+    )
 
 
 def _on_arrival(account: Account, brought: Mapping[TicketKey, Rates]) -> dict[int, Rates]:
     """Return the rates that tickets have brought from another registration, by their new numbers."""
     return {
-        charge.seat: brought[key] for key, charge in charges_by_key(account.charges).items() if key in brought
+        charge.ticket_number: brought[key]
+        for key, charge in charges_by_key(account.charges).items()
+        if key in brought
     }
 
 
@@ -142,7 +150,7 @@ def _only_vat(version: TicketType) -> TicketType:
 
 
 def _rates_by_ticket(account: Account) -> tuple[tuple[int, Rates], ...]:
-    return tuple({charge.seat: charge.rates for charge in account.charges}.items())
+    return tuple({charge.ticket_number: charge.rates for charge in account.charges}.items())
 
 
 def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
@@ -150,16 +158,16 @@ def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
         (charge.amount_minor, rates_of(type_as_sold(event, ticket_type, charge.rates)))
         for account in accounts
         for charge in account.without_test_payments().charges
-        if charge.pot is Pot.PRICE and (ticket_type := event.spec.ticket_type(charge.category))
+        if charge.pot is Pot.PRICE and (ticket_type := event.spec.ticket_type(charge.ticket_type))
     )
 
 
 def _paid_tax(account: Account, order: str) -> int:
     rates = dict(_rates_by_ticket(account))
     return _tax(
-        (funds.amount_minor, rates[funds.seat])
+        (funds.amount_minor, rates[funds.ticket_number])
         for funds in account.without_test_payments().funds
-        if funds.order == order and funds.seat in rates
+        if funds.order == order and funds.ticket_number in rates
     )
 
 

@@ -81,18 +81,18 @@ class VatSurvey:
                 event.id,
                 spec.series.told is SeriesAnnouncement.CHANGE,
                 spec.sells_passes,
-                frozenset(rate for ticket_type in spec.categories for rate in ticket_type.tax_rates_bp),
+                frozenset(rate for ticket_type in spec.ticket_types for rate in ticket_type.tax_rates_bp),
             )
             self._changes_by_series[spec.series.id].setdefault((event.id, history.changed_ms), change)
 
 
 def charges_by_key(charges: Iterable[TicketCharge]) -> dict[TicketKey, TicketCharge]:
     """Return one charge for the price of each ticket."""
-    by_number = {charge.seat: charge for charge in charges if charge.pot is Pot.PRICE}
+    by_number = {charge.ticket_number: charge for charge in charges if charge.pot is Pot.PRICE}
     by_key, counts = {}, Counter[str]()
     for _, charge in sorted(by_number.items()):
-        counts[charge.category] += 1
-        by_key[charge.category, counts[charge.category]] = charge
+        counts[charge.ticket_type] += 1
+        by_key[charge.ticket_type, counts[charge.ticket_type]] = charge
     return by_key
 
 

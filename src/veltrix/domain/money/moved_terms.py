@@ -11,7 +11,6 @@ a `lead_ms` of at least 23 days, by which the new date's deadlines fall earlier 
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -30,6 +29,7 @@ from veltrix.domain.money.refunds import (
 )
 from veltrix.domain.orders.payment import GrantedTerms, MovedTerms, PromisedRefund
 from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.domain.values import replace
 
 _FULL_PERCENT: Final = 100
 
@@ -59,7 +59,7 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
             # The new date is so near that the refund would drop, so the old deadlines apply too.
             promised += _running_steps(old_spec, old, None, now_ms)
     type_pairs = [
-        (old_ticket.category, new_ticket.category)
+        (old_ticket.ticket_type, new_ticket.ticket_type)
         for old_ticket, new_ticket in zip(old.rebooked_items(), new.tickets_and_donations(), strict=False)
     ]
     return MovedTerms(
@@ -107,5 +107,5 @@ def _running_steps(
 
 def _extend_discount(discount: QuantityDiscount, type_pairs: Collection[tuple[str, str]]) -> QuantityDiscount:
     """Extend a discount to the rebooked tickets' new types, given as (old key, new key) pairs."""
-    added = {new for old, new in type_pairs if old in discount.categories}
-    return replace(discount, categories=tuple(sorted(added.union(discount.categories))))
+    added = {new for old, new in type_pairs if old in discount.ticket_types}
+    return replace(discount, ticket_types=tuple(sorted(added.union(discount.ticket_types))))

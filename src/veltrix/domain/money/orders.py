@@ -34,7 +34,7 @@ class BuyerContact(NamedTuple):
     holder: int
     person: str
     """The keyed hash of the buyer's e-mail address."""
-    box: EncryptedPayload
+    payload: EncryptedPayload
     """The buyer's current name and address, encrypted for the event of `registration`."""
     is_holder: bool
     """False if the buyer has transferred the whole registration."""
@@ -64,12 +64,17 @@ def buyer_in(registration: Registration, order: str) -> BuyerContact | None:
     """The buyer of an order, if they hold this registration or transferred it as a whole."""
     if order == order_of(registration):
         return BuyerContact(
-            order, registration, registration.holder, registration.person, registration.box, is_holder=True
+            order,
+            registration,
+            registration.holder,
+            registration.person,
+            registration.payload,
+            is_holder=True,
         )
     for former in registration.former_holders or ():
         if former.order == order:
             return BuyerContact(
-                order, registration, former.holder, former.person, former.box, is_holder=False
+                order, registration, former.holder, former.person, former.payload, is_holder=False
             )
     return None
 
@@ -90,7 +95,7 @@ def transferred_registration_ids(registration: Registration) -> list[str]:
     """The ids of the registrations that were created by transferring tickets of this one."""
     return [
         received_id(registration.id, ticket.number)
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.passed_on is True and not ticket.active and ticket.addon is UNSET
     ]
 

@@ -12,7 +12,6 @@ and the other €30 when the organizer marks them as refunded.
 from __future__ import annotations
 
 from collections.abc import Set
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -20,25 +19,26 @@ from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.day_refunds import bought_days
 from veltrix.domain.money.refunds import bought_ms, cancellation_refund_percent, part_minor, refund_minor
 from veltrix.domain.orders.registration import ACTIVE, Arrangement, Registration, Ticket
+from veltrix.domain.values import replace
 
 
 def elsewhere_refund_minor(event: Event, registration: Registration) -> int:
     """Return the amount that the organizer has yet to refund or decide about."""
     return sum(
-        _unsettled_minor(event, registration, ticket) for ticket in registration.seats if ticket.arranged
+        _unsettled_minor(event, registration, ticket) for ticket in registration.items if ticket.arranged
     )
 
 
 def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
     """Settle all open amounts in place in `after`, the registration's new version."""
-    after.seats = tuple(
-        _add_settled_amount(ticket, _unsettled_minor(event, after, ticket)) for ticket in after.seats
+    after.items = tuple(
+        _add_settled_amount(ticket, _unsettled_minor(event, after, ticket)) for ticket in after.items
     )
 
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
     """Settle the fees for the tickets with these `numbers`, which their holder cancels. Modifies `after`."""
-    tickets = list(after.seats)
+    tickets = list(after.items)
     for index, ticket in enumerate(tickets):
         percent = cancellation_refund_percent(spec, after, now_ms, ticket)
         if percent is not None and ticket.number in numbers and _was_paid(ticket):
@@ -46,7 +46,7 @@ def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int
             tickets[index] = _add_settled_amount(
                 ticket, value_minor - refund_minor(value_minor, percent, ticket.currency)
             )
-    after.seats = tuple(tickets)
+    after.items = tuple(tickets)
 
 
 def _was_paid(ticket: Ticket) -> bool:

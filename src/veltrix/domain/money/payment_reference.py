@@ -151,7 +151,7 @@ def _holder_orders(registration: Registration) -> list[str]:
 
 
 def _reference_number(registration: Registration, holder_index: int) -> int:
-    ticket = registration.seats[0].number  # tickets come before add-ons
+    ticket = registration.items[0].number  # tickets come before add-ons
     if not holder_index:
         return ticket
     number: int = _LATER_HOLDER_BASE + (ticket * _HOLDERS_PER_TICKET + holder_index) % _LATER_HOLDER_BASE

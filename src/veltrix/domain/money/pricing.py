@@ -6,14 +6,13 @@ early seat is left, `quote` offers her early, regular, regular, and `price_lines
 then orders exactly these types, so she is never moved to a higher price unasked.
 
 A group ticket that `admits` four people appears as four consecutive tickets, of which the first carries the
-price. Fields named `category` hold a ticket type or its key.
+price.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -25,6 +24,7 @@ from veltrix.domain.events.times import is_reached
 from veltrix.domain.money.refunds import part_minor, refund_minor
 from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.payment import GroupPrice
+from veltrix.domain.values import replace
 
 
 class AppliedCode(NamedTuple):
@@ -39,7 +39,7 @@ class AppliedCode(NamedTuple):
 class TicketChoice(NamedTuple):
     """One ticket of a selection. `chosen_minor` counts only if its type lets buyers choose the price."""
 
-    category: str
+    ticket_type: str
     addons: tuple[str, ...] = ()
     chosen_minor: int | None = None
 
@@ -49,7 +49,7 @@ class QuoteLine(NamedTuple):
 
     ticket: int
     """The ticket's index in the selection."""
-    category: TicketType
+    ticket_type: TicketType
     full_minor: int
     """The price before discounts."""
     price_minor: int
@@ -76,9 +76,9 @@ class Quote(NamedTuple):
         return sum(line.price_minor for line in self.lines if not line.waits)
 
     @property
-    def seats(self) -> list[str]:
+    def requested_types(self) -> list[str]:
         """The type key of each ticket, as a registration must request them."""
-        return [line.category.key for line in self.lines if line.category.addon_to is None]
+        return [line.ticket_type.key for line in self.lines if line.ticket_type.addon_to is None]
 
 
 def quote(
@@ -94,7 +94,9 @@ def quote(
     a waitlist, are omitted.
     """
     code = None if applied is None else applied.code
-    type_keys = ticket_types_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
+    type_keys = ticket_types_across_steps(
+        spec, [ticket.ticket_type for ticket in tickets], now_ms, free, code
+    )
     remaining = Counter(free)
     granted = []
     waiting = set()
@@ -113,7 +115,7 @@ def quote(
             addons.append(addon.key)
         granted.append(TicketChoice(key, tuple(addons), ticket.chosen_minor))
     lines = price_lines(spec, granted, applied, now_ms)
-    return Quote([line._replace(waits=(line.ticket, line.category.key) in waiting) for line in lines])
+    return Quote([line._replace(waits=(line.ticket, line.ticket_type.key) in waiting) for line in lines])
 
 
 def price_lines(
@@ -126,12 +128,12 @@ def price_lines(
     """
     indexes_with_code = () if applied is None else _covered_tickets(spec, tickets, applied)
     lines = []
-    group_starts = group_start_indexes(spec, (ticket.category for ticket in tickets))
+    group_starts = group_start_indexes(spec, (ticket.ticket_type for ticket in tickets))
     for index, ticket in enumerate(tickets):
         code = applied.code if applied is not None and group_starts[index] in indexes_with_code else None
-        for key in (ticket.category, *ticket.addons):
+        for key in (ticket.ticket_type, *ticket.addons):
             ticket_type = spec.ticket_type(key)
-            if ticket_type and key == ticket.category and group_starts[index] != index:
+            if ticket_type and key == ticket.ticket_type and group_starts[index] != index:
                 lines.append(
                     QuoteLine(
                         index, ticket_type, full_minor=0, price_minor=0, uses_code=False, is_included=True
@@ -141,16 +143,16 @@ def price_lines(
                 ticket_type = prorated(spec, ticket_type, now_ms)
                 full_minor = price_with(None, ticket_type, ticket.chosen_minor)
                 price_minor = price_with(code, ticket_type, ticket.chosen_minor)
-                uses_code = code is not None and (key == ticket.category or code.applies_to((key,)))
+                uses_code = code is not None and (key == ticket.ticket_type or code.applies_to((key,)))
                 lines.append(QuoteLine(index, ticket_type, full_minor, price_minor, uses_code))
     if spec.quantity_discounts:
         quantity_candidates = {
             index: (
-                line.category.key,
+                line.ticket_type.key,
                 GroupPrice(line.full_minor, single_minor=line.price_minor, charged_minor=line.price_minor),
             )
             for index, line in enumerate(lines)
-            if counts_for_quantity(line.category) and not line.is_included
+            if counts_for_quantity(line.ticket_type) and not line.is_included
         }
         for index, price in group_prices(spec, spec.quantity_discounts, quantity_candidates).items():
             lines[index] = lines[index]._replace(price_minor=price.charged_minor, group_price=price)
@@ -186,20 +188,22 @@ def group_prices(
             percents[ticket_id] = max(percents[ticket_id], discount.percent)
     prices = {}
     for ticket_id, (type_key, price) in tickets.items():
-        currency = (spec.ticket_type(type_key) or spec.categories[0]).currency
+        currency = (spec.ticket_type(type_key) or spec.ticket_types[0]).currency
         reduced_minor = price.full_minor - refund_minor(price.full_minor, percents[ticket_id], currency)
         prices[ticket_id] = replace(price, charged_minor=min(price.single_minor, reduced_minor))
     return prices
 
 
 def marginal_prices(
-    spec: EventSpec, seats: Sequence[str], applied: AppliedCode | None, now_ms: int
+    spec: EventSpec, type_keys: Sequence[str], applied: AppliedCode | None, now_ms: int
 ) -> list[int]:
     """Return what each successive ticket of these types adds to the total."""
-    choices = [TicketChoice(key) for key in seats]
+    choices = [TicketChoice(key) for key in type_keys]
     if not spec.quantity_discounts:
         return [line.price_minor for line in price_lines(spec, choices, applied, now_ms)]
-    quotes = (Quote(price_lines(spec, choices[:count], applied, now_ms)) for count in range(len(seats) + 1))
+    quotes = (
+        Quote(price_lines(spec, choices[:count], applied, now_ms)) for count in range(len(type_keys) + 1)
+    )
     return [current.total_minor - previous.total_minor for previous, current in pairwise(quotes)]
 
 
@@ -227,9 +231,9 @@ def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set
     """Return the type keys that share each use of an access code, by the index of its first ticket."""
     uses: dict[int, set[str]] = {}
     for group_start, ticket in zip(
-        group_start_indexes(spec, (ticket.category for ticket in tickets)), tickets, strict=True
+        group_start_indexes(spec, (ticket.ticket_type for ticket in tickets)), tickets, strict=True
     ):
-        uses.setdefault(group_start, set()).update((ticket.category, *ticket.addons))
+        uses.setdefault(group_start, set()).update((ticket.ticket_type, *ticket.addons))
     return uses
 
 
@@ -244,7 +248,7 @@ def _covered_tickets(
     covered = [
         index
         for index, type_keys in uses.items()
-        if (ticket_type := spec.ticket_type(tickets[index].category))
+        if (ticket_type := spec.ticket_type(tickets[index].ticket_type))
         and is_code_used_for(applied, ticket_type, type_keys)
     ]
     if applied.left is None or applied.left >= len(covered):
@@ -264,7 +268,7 @@ def is_code_used_for(applied: AppliedCode, ticket_type: TicketType, addons: Iter
 def _is_skipped(code: AccessCode, ticket_type: TicketType) -> bool:
     """Whether the code names no types, and would have to name this donation or group to lower its price."""
     skips_group = ticket_type.admits > 1 and code.discount is not None and code.discount.skips_groups
-    return not code.categories and (ticket_type.is_donation or skips_group)
+    return not code.ticket_types and (ticket_type.is_donation or skips_group)
 
 
 def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: int | None = None) -> int:
@@ -289,10 +293,10 @@ def choices_of(body: Register) -> list[TicketChoice]:
     return [
         TicketChoice(
             key,
-            tuple(addon.category for addon in body.addons or () if addon.seat == index),
+            tuple(addon.ticket_type for addon in body.addons or () if addon.ticket_number == index),
             prices[index] if index < len(prices) else None,
         )
-        for index, key in enumerate(body.categories)
+        for index, key in enumerate(body.ticket_types)
     ]
 
 
@@ -406,7 +410,7 @@ def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> li
     step = spec.ticket_type(key)
     while step is not None and step not in steps:
         steps.append(step)
-        followers = (other for other in spec.categories if other.after == steps[-1].key)
+        followers = (other for other in spec.ticket_types if other.after == steps[-1].key)
         step = next((other for other in followers if _may_substitute(spec, steps[-1], other, code)), None)
     return steps
 

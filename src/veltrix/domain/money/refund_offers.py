@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, FullRefund
 from veltrix.domain.events.times import known_or
+from veltrix.domain.values import replace
 
 
 def with_full_refund(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:

@@ -12,7 +12,6 @@ and so has `terms` of its own. Functions that are given no ticket answer for the
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from msgspec import UNSET, UnsetType
@@ -29,6 +28,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     Ticket,
 )
+from veltrix.domain.values import replace
 
 _HOUR_MS: Final = 3_600_000
 _FULL_PERCENT: Final = 100
@@ -80,16 +80,16 @@ def grant_terms(spec: EventSpec, before: Registration | None, after: Registratio
         return  # a new order has the published terms, and a transferred ticket keeps its rights
     if published := current_refund_terms(spec, after.payment.lead_ms or 0):
         terms = GrantedTerms(now_ms, published if has_start else ())
-        earlier = before.seats if before and before.status in SEATED else ()
+        earlier = before.items if before and before.status in SEATED else ()
         placed = {ticket.number for ticket in earlier if ticket.has_place}
-        after.seats = tuple(
+        after.items = tuple(
             replace(ticket, terms=terms) if ticket.has_place and ticket.number not in placed else ticket
-            for ticket in after.seats
+            for ticket in after.items
         )
 
 
 def _own_terms(registration: Registration, ticket: Ticket | None) -> GrantedTerms | UnsetType:
-    tickets = [ticket] if ticket else [item for item in registration.seats if item.has_place]
+    tickets = [ticket] if ticket else [item for item in registration.items if item.has_place]
     return min((item.terms for item in tickets), key=lambda terms: terms.at_ms if terms else 0, default=UNSET)
 
 

@@ -6,14 +6,13 @@ three raises the other two to €10. These €4 come off the returned ticket's p
 only €4, and the total never rises. A ticket that is transferred, or that the organizer cancels, still counts
 towards the discount.
 
-`before` and `after` are a registration's old and new version; the tickets (`seats`) of `after` are modified
-in place. A group ticket, which admits several people, has nothing to do with `group_price`.
+`before` and `after` are a registration's old and new version; the tickets of `after` are modified in place. A
+group ticket, which admits several people, has nothing to do with `group_price`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Set
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -25,6 +24,7 @@ from veltrix.domain.money.pricing import counts_for_quantity, group_prices, pric
 from veltrix.domain.money.refunds import bought_ms, coin_minor
 from veltrix.domain.orders.payment import GroupPrice, LateJoin
 from veltrix.domain.orders.registration import SEATED, Registration, Ticket
+from veltrix.domain.values import replace
 
 
 def reprice_ticket(
@@ -33,7 +33,7 @@ def reprice_ticket(
     """Return the ticket changed to the `target` type, at that type's price for this order."""
     # A further member of a group ticket has no price; the group's first ticket carries it.
     if ticket.part_of:
-        return replace(ticket, category=target.key, currency=target.currency)
+        return replace(ticket, ticket_type=target.key, currency=target.currency)
     # If late joiners pay only for the remaining days (prorating), `list_minor` keeps the price of all days.
     list_minor = UNSET if ticket.list_minor is UNSET else target.price_minor
     target = prorated(
@@ -41,14 +41,14 @@ def reprice_ticket(
     )
     price_minor = price_with(code, target)
     changed = replace(
-        ticket, category=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
+        ticket, ticket_type=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
     )
     if registration.payment and registration.payment.discounts and counts_for_quantity(target):
         # Start without a quantity discount, and then compute the discount from all tickets of the order.
         changed.group_price = GroupPrice(
             target.price_minor, single_minor=price_minor, charged_minor=price_minor
         )
-        changed.group_price = prices_in_group(event.spec, registration, (*registration.seats, changed))[
+        changed.group_price = prices_in_group(event.spec, registration, (*registration.items, changed))[
             ticket.number
         ]
         price_minor = changed.group_price.charged_minor
@@ -85,7 +85,7 @@ def add_priced_ticket(
     if as_checkout and event.spec.prorated:
         ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
     after.set_tickets(
-        (*after.seats, reprice_ticket(event, after, ticket, ticket_type, code=None), *other_members)
+        (*after.items, reprice_ticket(event, after, ticket, ticket_type, code=None), *other_members)
     )
     if as_checkout:
         share_quantity_discount(event, after)
@@ -99,7 +99,7 @@ def added_ticket_minor(
     add_priced_ticket(
         event,
         draft,
-        Ticket(number=0, category="", price_minor=0, currency=""),
+        Ticket(number=0, ticket_type="", price_minor=0, currency=""),
         ticket_type,
         now_ms,
         as_checkout=as_checkout,
@@ -108,7 +108,7 @@ def added_ticket_minor(
 
 
 def _prices_minor(order: Registration) -> int:
-    return sum(ticket.price_minor for ticket in order.seats)
+    return sum(ticket.price_minor for ticket in order.items)
 
 
 def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> None:
@@ -123,7 +123,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
     draft = replace(after)
 
     def priced_now(ticket: Ticket) -> Ticket:
-        ticket_type = spec.ticket_type(ticket.category)
+        ticket_type = spec.ticket_type(ticket.ticket_type)
         # A ticket type with a minimum price lets buyers choose what to pay, so it is not prorated.
         if not (ticket.active and ticket_type) or ticket.addon or ticket_type.minimum_minor is not None:
             return ticket
@@ -133,9 +133,9 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
         return reprice_ticket(event, draft, replace(ticket, late_join=late_join), ticket_type, code)
 
     for _ in range(2):  # quantity discounts rank the tickets by the prices of the first pass
-        draft.seats = tuple(map(priced_now, draft.seats))
+        draft.items = tuple(map(priced_now, draft.items))
     if _prices_minor(draft) < _prices_minor(after):
-        after.seats = draft.seats
+        after.items = draft.items
 
 
 def _late_join(spec: EventSpec, now_ms: int) -> LateJoin:
@@ -146,8 +146,8 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
     """Lower the prices of the tickets for which an added or changed ticket earns a discount."""
     if _involves_previous_holder(after):
         return
-    prices = prices_in_group(event.spec, after, after.seats)
-    tickets = list(after.seats)
+    prices = prices_in_group(event.spec, after, after.items)
+    tickets = list(after.items)
     for index, ticket in enumerate(tickets):
         if not (ticket.active and (old_price := ticket.group_price)):
             continue
@@ -156,7 +156,7 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
                 0, ticket.price_minor + _scale_discount_change(event, after, ticket, old_price, change_minor)
             )
             tickets[index] = replace(ticket, price_minor=price_minor, group_price=prices[ticket.number])
-    after.seats = tuple(tickets)
+    after.items = tuple(tickets)
 
 
 def prices_in_group(
@@ -164,7 +164,9 @@ def prices_in_group(
 ) -> dict[int, GroupPrice]:
     """Return the prices, by ticket number, that these tickets would have if ordered together."""
     discounts = registration.payment.discounts or () if registration.payment else ()
-    group = {ticket.number: (ticket.category, ticket.group_price) for ticket in tickets if ticket.group_price}
+    group = {
+        ticket.number: (ticket.ticket_type, ticket.group_price) for ticket in tickets if ticket.group_price
+    }
     return group_prices(spec, discounts, group)
 
 
@@ -178,18 +180,18 @@ def reprice_after_return(
     """
     returned_prices = {
         ticket.number: ticket.price_minor
-        for ticket in before.seats
+        for ticket in before.items
         if ticket.number in numbers and ticket.group_price
     }
     if not returned_prices:
         return before
-    after.seats = tuple(
+    after.items = tuple(
         replace(ticket, group_price=UNSET) if ticket.number in returned_prices else ticket
-        for ticket in after.seats
+        for ticket in after.items
     )
     deductions = _raise_prices(event, after, returned_prices)
-    after.seats = _with_lower_prices(after.seats, deductions)
-    return replace(before, seats=_with_lower_prices(before.seats, deductions))
+    after.items = _with_lower_prices(after.items, deductions)
+    return replace(before, items=_with_lower_prices(before.items, deductions))
 
 
 def reprice_after_change(
@@ -199,12 +201,12 @@ def reprice_after_change(
     if old.group_price is UNSET:
         return before
     deductions = _raise_prices(event, after, {old.number: max(0, old.price_minor - new.price_minor)})
-    return replace(before, seats=_with_lower_prices(before.seats, deductions))
+    return replace(before, items=_with_lower_prices(before.items, deductions))
 
 
 def reprice_after_upgrade(event: Event, before: Registration, after: Registration, number: int) -> None:
     """Charge the other tickets for the discount that they lose when this one gets a more expensive type."""
-    old_prices, new_prices = (prices_in_group(event.spec, order, order.seats) for order in (before, after))
+    old_prices, new_prices = (prices_in_group(event.spec, order, order.items) for order in (before, after))
     lost_minor = sum(
         max(0, new_prices[other].charged_minor - price.charged_minor)
         for other, price in old_prices.items()
@@ -220,8 +222,8 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
     """
     if _involves_previous_holder(after):
         return {}
-    prices = prices_in_group(event.spec, after, after.seats)
-    tickets = list(after.seats)
+    prices = prices_in_group(event.spec, after, after.items)
+    tickets = list(after.items)
     remaining_minor = total_minor = sum(returned.values())
     for index, ticket in enumerate(tickets):
         if not (ticket.active and (old_price := ticket.group_price)):
@@ -237,7 +239,7 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
                 ticket, price_minor=ticket.price_minor + applied_minor, group_price=new_price
             )
             remaining_minor -= applied_minor
-    after.seats = tuple(tickets)
+    after.items = tuple(tickets)
     return dict(take_in_order(total_minor - remaining_minor, returned.items()))
 
 

@@ -78,7 +78,7 @@ def judge_return(
         of_others = _transferred_items(order) | donations_of_others(order, rules)
         items = [item for item in items if item.number not in of_others]
         if passed_on := [each.number for each in named if each.number in of_others]:
-            refusal = refusal or (Refusal.UNKNOWN_SEAT, f"ticket {passed_on[0]} was passed on")
+            refusal = refusal or (Refusal.UNKNOWN_TICKET, f"ticket {passed_on[0]} was passed on")
     if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE) and (detail := too_small_rest(spec, order, items)):
         refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
     percents = {
@@ -87,8 +87,8 @@ def judge_return(
         if (percent := cancellation_refund_percent(spec, order, now_ms, item)) is not None
     }
     # A pass's holder can only withdraw from the contract, which charges the used visits.
-    pass_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.card}
-    if any(item.category in pass_keys for item in order.active_tickets()):
+    pass_keys = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.pass_terms}
+    if any(item.ticket_type in pass_keys for item in order.active_tickets()):
         if by is ReturnedBy.ORGANIZER:
             percents = {}
         elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
@@ -109,7 +109,7 @@ def _refusal(
     if has_deadline and not all(may_return(spec, order, now_ms, item) for item in items if item.has_place):
         return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event"
     if any(item.checked_in_ms is not None for item in items):
-        reason = Refusal.ALREADY_CHECKED_IN if by is ReturnedBy.BOX_OFFICE else Refusal.SEAT_CHECKED_IN
+        reason = Refusal.ALREADY_CHECKED_IN if by is ReturnedBy.BOX_OFFICE else Refusal.TICKET_CHECKED_IN
         return reason, "a seat that was checked in cannot be given back"
     if has_deadline and has_begun_slot(spec, items, now_ms):
         return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels a slot that has begun"
@@ -122,7 +122,7 @@ def _unpromised(
     if by is ReturnedBy.ORGANIZER:
         # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
         return used_items(order, rules) | {
-            part.seat for part in donated_funds(order, rules) if ticket is None
+            part.ticket_number for part in donated_funds(order, rules) if ticket is None
         }
     # A guest who is inside can still return an add-on whose time slot has not been checked in.
     if (
@@ -142,11 +142,11 @@ def is_confirmed_ticket(order: Registration, ticket: Ticket) -> bool:
 
 def used_items(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
     """Return the numbers of the checked-in tickets with their groups and add-ons, even if cancelled."""
-    used = [ticket for ticket in order.seats if ticket.checked_in_ms is not None]
+    used = [ticket for ticket in order.items if ticket.checked_in_ms is not None]
     if rules >= Fix.UNIFORM_RETURNS.since:
         used = [member for ticket in used for member in order.group_of(ticket)]
     numbers = {ticket.number for ticket in used}
-    return numbers | {item.number for item in order.seats if item.addon and item.addon.ticket in numbers}
+    return numbers | {item.number for item in order.items if item.addon and item.addon.ticket in numbers}
 
 
 def full_refund_for(spec: EventSpec, order: Registration, now_ms: int) -> FullRefund | None:
@@ -167,14 +167,14 @@ def kept_donations(event: Event, order: Registration) -> set[int]:
         return set()
     paid_minor = order.account.funds_minor(Pot.PRICE) - donated_minor(order)
     is_refunded = paid_minor < sum(item.price_minor for item in order.places() if item.has_place)
-    return {part.seat for part in donated_funds(order) if is_refunded}
+    return {part.ticket_number for part in donated_funds(order) if is_refunded}
 
 
 def donated_funds(order: Registration, rules: int = NEWEST_RULES) -> list[Funds]:
     """Return the money that pays for donations."""
     numbers = spared_donations(order, rules)
     funds = order.account.funds if order.account else ()
-    return [part for part in funds if part.pot is Pot.PRICE and part.seat in numbers]
+    return [part for part in funds if part.pot is Pot.PRICE and part.ticket_number in numbers]
 
 
 def donated_minor(order: Registration) -> int:
@@ -186,7 +186,7 @@ def donations_of_others(order: Registration, rules: int = NEWEST_RULES) -> set[i
     if order.account is UNSET:
         return set()
     own_payments = {payment.id for payment in order.account.payments if payment.payer == order.account.order}
-    return {part.seat for part in donated_funds(order, rules) if part.payment not in own_payments}
+    return {part.ticket_number for part in donated_funds(order, rules) if part.payment not in own_payments}
 
 
 def _transferred_items(order: Registration) -> set[int]:

@@ -34,11 +34,11 @@ def corrections(event_id: str, invoices: Sequence[Invoice], charged: InvoiceChar
     """
     invoiced = tickets_on(invoices)
     additions = charged.without(invoiced).lines
-    added = {number for line in additions for number in line.seats}
+    added = {number for line in additions for number in line.ticket_numbers}
     amounts = partial(
         amounts_of,
         events=dict.fromkeys(invoiced, event_id),
-        by_rate={line.category for line in charged.lines},
+        by_rate={line.ticket_type for line in charged.lines},
     )
     outdated, unpaid = list[Correction](), list[Correction]()
     for invoice in invoices:

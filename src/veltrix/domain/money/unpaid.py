@@ -86,7 +86,7 @@ def paid_capacity(spec: EventSpec) -> int:
     capacities = {pool.key: pool.capacity for pool in spec.pools}
     pools_per_type = [
         ticket_type.pools
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.addon_to is None and ticket_type.may_cost and ticket_type.pools
     ]
     return min(
@@ -98,7 +98,7 @@ def paid_capacity(spec: EventSpec) -> int:
 
 
 def mailbox_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
-    return max(limit.mailbox_seats, spec.seats_per_registration)
+    return max(limit.mailbox_tickets, spec.tickets_per_registration)
 
 
 def network_share(spec: EventSpec, limit: UnpaidLimit) -> int:
@@ -113,7 +113,7 @@ def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, provisional: bool)
     large network with real mailboxes soon has room again.
     """
     provisional_extra = paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100 if provisional else 0
-    return max(spec.seats_per_registration, network_share(spec, limit) + provisional_extra)
+    return max(spec.tickets_per_registration, network_share(spec, limit) + provisional_extra)
 
 
 def is_provisional(registration: Registration) -> bool:

@@ -8,16 +8,15 @@ the version that was sold. A correction changes the rates of such a sale, but no
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 
 from msgspec import UNSET
-from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Rates, TicketCharge
 from veltrix.domain.events.event import Event, EventSpec, TicketType, VatHistory
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.domain.values import replace
 
 
 def type_as_sold(event: Event, ticket_type: TicketType, charged: Rates) -> TicketType:
@@ -43,37 +42,37 @@ def _by_charged_rates(
 def charged_rates(registration: Registration, ticket: Ticket) -> Rates:
     """Return the rates in a ticket's charge; empty if the ticket has no charge."""
     charges = () if registration.account is UNSET else registration.account.charges
-    return next((charge.rates for charge in charges if charge.seat == ticket.number), ())
+    return next((charge.rates for charge in charges if charge.ticket_number == ticket.number), ())
 
 
 def with_rates(account: Account, rates: Mapping[int, Rates]) -> Account:
     """Return the account with these rates, which are by ticket number."""
     charges = (
-        replace_fields(charge, rates=rates.get(charge.seat, charge.rates)) for charge in account.charges
+        replace(charge, rates=rates.get(charge.ticket_number, charge.rates)) for charge in account.charges
     )
-    return replace_fields(account, charges=tuple(charges))
+    return replace(account, charges=tuple(charges))
 
 
 def with_corrected_rates(event: Event, account: Account) -> Account:
-    return replace_fields(account, charges=tuple([_corrected(event, charge) for charge in account.charges]))
+    return replace(account, charges=tuple([_corrected(event, charge) for charge in account.charges]))
 
 
 def _corrected(event: Event, charge: TicketCharge) -> TicketCharge:
-    ticket_type = event.spec.ticket_type(charge.category)
+    ticket_type = event.spec.ticket_type(charge.ticket_type)
     rates = rates_of(type_as_sold(event, ticket_type, charge.rates)) if ticket_type else charge.rates
     if rates == charge.rates or (
-        _is_price_change(charge.rates, rates) and charge.category not in event.vat.corrected
+        _is_price_change(charge.rates, rates) and charge.ticket_type not in event.vat.corrected
     ):
         return charge
-    return replace_fields(charge, rates=rates)
+    return replace(charge, rates=rates)
 
 
 def corrected_types(event: Event, registration: Registration) -> set[str]:
     """Return the ticket types for which an invoice at other rates is outdated."""
     return {
-        ticket.invoiced_as or ticket.category
-        for ticket in registration.seats
-        if ticket.category in event.vat.corrected
+        ticket.invoiced_as or ticket.ticket_type
+        for ticket in registration.items
+        if ticket.ticket_type in event.vat.corrected
     }
 
 
@@ -86,7 +85,7 @@ def history_after(
     """
     history = event.vat
     kept = {(version.key, rates_of(version)): version for version in history.kept}
-    for old_type in event.spec.categories:
+    for old_type in event.spec.ticket_types:
         key, new_type = old_type.key, spec.ticket_type(old_type.key)
         if new_type is None or (old_rates := rates_of(old_type)) == rates_of(new_type):
             continue

@@ -1,7 +1,7 @@
 """Helpers for group tickets, which admit several people for one price.
 
 Commands, quotes and forms list one seat per person, so that capacities and limits count people. A group's
-first seat carries the price and the access code. `categories` is the ticket type key of each seat.
+first seat carries the price and the access code. `ticket_types` is the ticket type key of each seat.
 """
 
 from __future__ import annotations
@@ -12,25 +12,27 @@ from collections.abc import Iterable
 from veltrix.domain.events.event import EventSpec
 
 
-def seat_count(spec: EventSpec, key: str) -> int:
+def item_count(spec: EventSpec, key: str) -> int:
     """Return how many seats one ticket of this type takes, or 1 for an unknown type."""
     ticket_type = spec.ticket_type(key)
-    return ticket_type.seat_count if ticket_type else 1
+    return ticket_type.item_count if ticket_type else 1
 
 
-def group_start_indexes(spec: EventSpec, categories: Iterable[str]) -> list[int]:
+def group_start_indexes(spec: EventSpec, ticket_types: Iterable[str]) -> list[int]:
     """For each seat, the index of the first seat of its group. A single ticket has its own index."""
     start_indexes = []
     open_groups = dict[str, list[int]]()
-    for index, key in enumerate(categories):
+    for index, key in enumerate(ticket_types):
         group = open_groups.setdefault(key, [])
         group.append(index)
         start_indexes.append(group[0])
-        if len(group) == seat_count(spec, key):
+        if len(group) == item_count(spec, key):
             group.clear()
     return start_indexes
 
 
-def missing_seats(spec: EventSpec, categories: Iterable[str]) -> list[str]:
+def missing_members(spec: EventSpec, ticket_types: Iterable[str]) -> list[str]:
     """The ticket types of the seats that would complete all groups."""
-    return [key for key, count in Counter(categories).items() for _ in range(-count % seat_count(spec, key))]
+    return [
+        key for key, count in Counter(ticket_types).items() for _ in range(-count % item_count(spec, key))
+    ]

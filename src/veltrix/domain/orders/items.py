@@ -7,10 +7,9 @@ donation. Four of them are places, and three are priced units. `registration.py`
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType, field
 
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.programme import ticket_kind_key
@@ -18,8 +17,7 @@ from veltrix.domain.orders.holder_versions import HolderSkips, version_before
 from veltrix.domain.orders.payment import Arranged, Arrangement, GrantedTerms, GroupPrice, LateJoin, Money
 
 
-@dataclass(slots=True)
-class EncryptedPayload:
+class EncryptedPayload(Struct):
     """Personal data encrypted with the key `key_id`. `command` and `form_version` are authenticated too."""
 
     key_id: str
@@ -39,8 +37,7 @@ class AddOnStatus(StrEnum):
     EXPIRED = "expired"
 
 
-@dataclass(frozen=True, slots=True)
-class AddOn:
+class AddOn(Struct, frozen=True):
     """Marks an item as an add-on to a ticket of the same registration, such as a workshop or a dinner.
 
     `ticket` is the number of that ticket. `arrival` is the arrival number of the request, which
@@ -55,8 +52,7 @@ class AddOn:
     missed_ms: int | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class Visits:
+class Visits(Struct, frozen=True):
     """How often a ticket was checked in on a check-in list, and when and by which device the last time.
 
     `list_key` is empty if the event has no lists. `device` is empty for scanners that use the API.
@@ -68,19 +64,18 @@ class Visits:
     device: str = ""
 
 
-@dataclass(slots=True)
-class Ticket:
+class Ticket(Struct):
     """A ticket, or an add-on to one. `number` is unique in the event."""
 
     number: int
-    category: str
+    ticket_type: str = field(name="category")
     price_minor: int
     currency: str
     active: bool = True
     holder: int = 1
     """The holder version: a counter that rises with each transfer, which voids older codes and links."""
     checked_in_ms: int | None = None
-    box: EncryptedPayload | None = None
+    payload: EncryptedPayload | None = field(default=None, name="box")
     """The attendee's data, if they were registered with their own address or received only this ticket."""
     addon: AddOn | UnsetType = UNSET
     person: str | UnsetType = UNSET
@@ -117,9 +112,9 @@ class Ticket:
     """The key of its time slot."""
     invoiced_as: str | UnsetType = UNSET
     """The ticket type before swaps that changed neither price nor tax, and so need no new invoice."""
-    spot: str | UnsetType = UNSET
+    seat: str | UnsetType = field(default=UNSET, name="spot")
     """The key of the reserved seat. An ended ticket keeps the key: see `Registration.seat_of`."""
-    wished_spot: str | UnsetType = UNSET
+    wished_seat: str | UnsetType = field(default=UNSET, name="wished_spot")
     """The requested seat, if another one was assigned."""
     list_minor: int | UnsetType = UNSET
     """The price for all days when the ticket was ordered, if late joiners pay less."""
@@ -144,7 +139,7 @@ class Ticket:
     @property
     def kind(self) -> str:
         """The ticket type's key, combined with the time slot's key if the ticket has a slot."""
-        return self.category if self.slot is UNSET else ticket_kind_key(self.category, self.slot)
+        return self.ticket_type if self.slot is UNSET else ticket_kind_key(self.ticket_type, self.slot)
 
     @property
     def party(self) -> int | str:
@@ -188,7 +183,9 @@ class Ticket:
 
         Guests also have data of their own, but the contact registered them and may see their tickets.
         """
-        return self.box is not None and (self.person is UNSET or self.holder > 1) and self.claimed is UNSET
+        return (
+            self.payload is not None and (self.person is UNSET or self.holder > 1) and self.claimed is UNSET
+        )
 
     @property
     def has_place(self) -> bool:
@@ -221,41 +218,41 @@ def leading_numbers(items: Sequence[Ticket]) -> list[int]:
 class OrderItems:
     """Selects an order's active items. `with_ended` adds those that were cancelled or transferred singly.
 
-    `seats` and `active_tickets` mix all kinds of item, so `scripts/private_members.py` keeps them private.
+    `items` and `active_tickets` mix all kinds of item, so `scripts/private_members.py` keeps them private.
     """
 
     __slots__ = ()
-    seats: tuple[Ticket, ...]
+    items: tuple[Ticket, ...]
 
     def active_tickets(self) -> list[Ticket]:
         """Return the tickets, add-ons and donations that were not cancelled individually."""
-        return [ticket for ticket in self.seats if ticket.active]
+        return [ticket for ticket in self.items if ticket.active]
 
     def tickets(self, *, with_ended: bool = False) -> list[Ticket]:
         """Return one ticket per person: each member of a group, but no add-on and no donation."""
-        return [item for item in self.seats if (item.active or with_ended) and item.admits]
+        return [item for item in self.items if (item.active or with_ended) and item.admits]
 
     def addons(self, *, with_ended: bool = False) -> list[Ticket]:
-        return [item for item in self.seats if (item.active or with_ended) and item.addon]
+        return [item for item in self.items if (item.active or with_ended) and item.addon]
 
     def donations(self, *, with_ended: bool = False) -> list[Ticket]:
-        return [item for item in self.seats if (item.active or with_ended) and item.donation]
+        return [item for item in self.items if (item.active or with_ended) and item.donation]
 
     def places(self, *, with_ended: bool = False) -> list[Ticket]:
         """Return what needs capacity and may have a time slot: people's tickets and their add-ons."""
-        return [item for item in self.seats if (item.active or with_ended) and not item.donation]
+        return [item for item in self.items if (item.active or with_ended) and not item.donation]
 
     def priced_units(self, *, with_ended: bool = False) -> list[Ticket]:
         """Return the items that have a price of their own: a group once, add-ons and donations."""
-        return [item for item in self.seats if (item.active or with_ended) and item.part_of is UNSET]
+        return [item for item in self.items if (item.active or with_ended) and item.part_of is UNSET]
 
     def tickets_and_donations(self, *, with_ended: bool = False) -> list[Ticket]:
         """Return the items except add-ons, as they were requested. An order ends with the last one."""
-        return [item for item in self.seats if (item.active or with_ended) and item.addon is UNSET]
+        return [item for item in self.items if (item.active or with_ended) and item.addon is UNSET]
 
     def guests(self, *, with_ended: bool = False) -> list[Ticket]:
         """Return the items whose holders have their own address or personal data."""
-        return [item for item in self.seats if (item.active or with_ended) and (item.box or item.person)]
+        return [item for item in self.items if (item.active or with_ended) and (item.payload or item.person)]
 
     def rebooked_items(self) -> list[Ticket]:
         """Return the tickets and donations that a rebooking has moved. Rules before 13 marked none."""
@@ -264,20 +261,20 @@ class OrderItems:
 
     def with_addons(self, number: int | None) -> list[Ticket]:
         """Return a ticket and all add-ons that it has ever had."""
-        return [item for item in self.seats if number == (item.addon.ticket if item.addon else item.number)]
+        return [item for item in self.items if number == (item.addon.ticket if item.addon else item.number)]
 
     def item_numbers(self) -> list[int]:
         """Return all numbers, in the order in which the contact's data lists names and answers."""
-        return [item.number for item in self.seats]
+        return [item.number for item in self.items]
 
     def indexed(self, items: Iterable[Ticket]) -> list[tuple[int, Ticket]]:
         """Pair each item with its index in `item_numbers`."""
-        indexes = {item.number: index for index, item in enumerate(self.seats)}
+        indexes = {item.number: index for index, item in enumerate(self.items)}
         return [(indexes[item.number], item) for item in items]
 
     def find_item(self, number: int | None) -> Ticket | None:
         """Return the item with this number, even if it has ended."""
-        return next((item for item in self.seats if item.number == number), None)
+        return next((item for item in self.items if item.number == number), None)
 
     def item(self, number: int | None) -> Ticket:
         """Like `find_item`, for a number that is known to be this order's."""
@@ -287,12 +284,12 @@ class OrderItems:
 
     @property
     def currency(self) -> str:
-        return self.seats[0].currency
+        return self.items[0].currency
 
     def group_of(self, ticket: Ticket) -> list[Ticket]:
         """Return a group ticket's members, the priced one first, or just the ticket if it has no group."""
         leader_number = ticket.part_of or ticket.number
-        return [other for other in self.seats if leader_number in (other.number, other.part_of)]
+        return [other for other in self.items if leader_number in (other.number, other.part_of)]
 
     def party_of(self, ticket: Ticket) -> list[Ticket]:
         """Return the active tickets of the people who come with this ticket, including itself."""
@@ -309,7 +306,7 @@ class OrderItems:
     @property
     def is_donation(self) -> bool:
         """Whether it has nothing but donations."""
-        return {ticket.donation for ticket in self.seats if ticket.active} == {True}
+        return {ticket.donation for ticket in self.items if ticket.active} == {True}
 
     def ticket_kinds(self) -> tuple[str, ...]:
         return tuple(ticket.kind for ticket in self.tickets())
@@ -319,14 +316,14 @@ class OrderItems:
 
         Donations come last, because they are not shown among the tickets.
         """
-        items = sorted(self.seats, key=lambda item: bool(item.donation))
+        items = sorted(self.items, key=lambda item: bool(item.donation))
         return [item.number for item in items if item.addon is UNSET].index(ticket) + 1
 
     def ticket_types_of(self, ticket: int) -> list[str]:
         """Return the types of an active ticket and its add-ons. A donation has no attendee and gives none."""
         return [
-            item.category
-            for item in self.seats
+            item.ticket_type
+            for item in self.items
             if item.active
             and not item.donation
             and (item.number == ticket if item.addon is UNSET else item.addon.ticket == ticket)
@@ -334,13 +331,13 @@ class OrderItems:
 
     def checked_in(self) -> bool:
         """Whether somebody was checked in with one of its tickets."""
-        return any(ticket.checked_in_ms is not None for ticket in self.seats if ticket.active)
+        return any(ticket.checked_in_ms is not None for ticket in self.items if ticket.active)
 
     def admitted_to(self, ticket: int) -> list[str]:
         """Return the types of a ticket and its add-ons, except for cancelled and waiting ones."""
         return [
-            item.category
-            for item in self.seats
+            item.ticket_type
+            for item in self.items
             if item.has_place
             and (item.number == ticket if item.addon is UNSET else item.addon.ticket == ticket)
         ]

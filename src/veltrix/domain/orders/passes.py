@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType, field
 
 
-@dataclass(frozen=True, slots=True)
-class PassUse:
+class PassUse(Struct, frozen=True):
     """A used visit of a pass. `id` identifies its `PassVisit`; `event` is the occurrence visited."""
 
     id: str
@@ -17,8 +14,7 @@ class PassUse:
     """The start when the visit was booked. Only the occurrence's event has the current one."""
 
 
-@dataclass(frozen=True, slots=True)
-class Pass:
+class Pass(Struct, frozen=True):
     """The state of a registration's multi-visit passes. `uses` are the used visits, oldest first.
 
     - `more` (visits added, or removed if negative) and `until_ms` (expiry) are the organizer's corrections.
@@ -33,14 +29,13 @@ class Pass:
     booked_with: tuple[str, ...] | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class PassVisit:
-    """Marks a registration as booked with a pass. `card` is the id of the pass's registration.
+class PassVisit(Struct, frozen=True):
+    """Marks a registration as booked with a pass.
 
     `spent` means that a late cancellation forfeited the visit. A transferred ticket keeps this mark, so it
     does not prove that the ticket's holder holds the pass.
     """
 
     id: str
-    card: str
+    pass_id: str = field(name="card")
     spent: bool | UnsetType = UNSET

@@ -9,31 +9,33 @@ from veltrix.domain.orders.registration import EncryptedPayload, Registration
 
 
 class OwnedPayload(NamedTuple):
-    """An encrypted payload (`box`) with its owner."""
+    """An encrypted payload with its owner."""
 
-    box: EncryptedPayload
+    payload: EncryptedPayload
     person: str | None
     """The keyed hash of the owner's e-mail address; None for invoice data."""
 
 
 def payload_of(registration: Registration, ticket_number: int | None) -> OwnedPayload:
     """The data of a ticket's own holder, or else of the contact."""
-    for ticket in registration.seats:
-        if ticket.number == ticket_number and ticket.box is not None:
-            return OwnedPayload(ticket.box, ticket.person or registration.person)
-    return OwnedPayload(registration.box, registration.person)
+    for ticket in registration.items:
+        if ticket.number == ticket_number and ticket.payload is not None:
+            return OwnedPayload(ticket.payload, ticket.person or registration.person)
+    return OwnedPayload(registration.payload, registration.person)
 
 
 def payloads_of(registration: Registration) -> Iterator[OwnedPayload]:
     """All encrypted data that a registration stores."""
-    yield OwnedPayload(registration.box, registration.person)
-    for ticket in registration.seats:
-        if ticket.box is not None:
-            yield OwnedPayload(ticket.box, ticket.person or registration.person)
+    yield OwnedPayload(registration.payload, registration.person)
+    for ticket in registration.items:
+        if ticket.payload is not None:
+            yield OwnedPayload(ticket.payload, ticket.person or registration.person)
     for former in registration.former_holders or ():
-        yield OwnedPayload(former.box, former.person)
-    by_key = {invoice.box.key_id: invoice.box for invoice in registration.invoices or () if invoice.box}
-    for box in by_key.values():
-        yield OwnedPayload(box, None)
+        yield OwnedPayload(former.payload, former.person)
+    by_key = {
+        invoice.payload.key_id: invoice.payload for invoice in registration.invoices or () if invoice.payload
+    }
+    for payload in by_key.values():
+        yield OwnedPayload(payload, None)
     if registration.invoice_wish:
-        yield OwnedPayload(registration.invoice_wish.box, None)
+        yield OwnedPayload(registration.invoice_wish.payload, None)

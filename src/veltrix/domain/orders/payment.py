@@ -6,10 +6,9 @@ an order's seats until a deadline. The fields are serialized by name, so they ca
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType, field
 
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.terms import QuantityDiscount
@@ -35,8 +34,7 @@ class Arrangement(StrEnum):
     PAY_LATER = "pay_later"
 
 
-@dataclass(frozen=True, slots=True)
-class Arranged:
+class Arranged(Struct, frozen=True):
     """A ticket's payment arrangement."""
 
     kind: Arrangement
@@ -46,8 +44,7 @@ class Arranged:
     """The part of `covered_minor` that was kept as a fee or marked as refunded."""
 
 
-@dataclass(frozen=True, slots=True)
-class GroupPrice:
+class GroupPrice(Struct, frozen=True):
     """The prices, before any refund, of a ticket that counts towards quantity discounts."""
 
     full_minor: int
@@ -58,8 +55,7 @@ class GroupPrice:
     """The price charged, which takes the order's quantity discount into account."""
 
 
-@dataclass(frozen=True, slots=True)
-class LateJoin:
+class LateJoin(Struct, frozen=True):
     """The time at which a ticket got its seat, if that was after its order was placed.
 
     `days` holds the keys of the event's days that were still to come at that time.
@@ -77,8 +73,7 @@ class PaymentState(StrEnum):
     REFUND_OWED = "refund_owed"
 
 
-@dataclass(frozen=True, slots=True)
-class Money:
+class Money(Struct, frozen=True):
     """A part of a payment, or a refund, as rules 6 to 10 stored it. `rules/bridge` converts it.
 
     `of_giver` is true if a previous ticket holder paid the amount. For a refund, `taken` lists the parts of
@@ -94,24 +89,21 @@ class Money:
     day: str | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class PromisedRefund:
+class PromisedRefund(Struct, frozen=True):
     """A refund promised at purchase: `percent` of the price for a cancellation before `until_ms`."""
 
     until_ms: int
     percent: int
 
 
-@dataclass(frozen=True, slots=True)
-class GrantedTerms:
+class GrantedTerms(Struct, frozen=True):
     """The published refund terms when a ticket got its place, at log time `at_ms`, in a moved event."""
 
     at_ms: int
     promised: tuple[PromisedRefund, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class MovedTerms:
+class MovedTerms(Struct, frozen=True):
     """The fields of an order's `Payment` that are kept when it is rebooked to another date."""
 
     promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
@@ -120,8 +112,7 @@ class MovedTerms:
     discounts: tuple[QuantityDiscount, ...] | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class MovedDiscount:
+class MovedDiscount(Struct, frozen=True):
     """The fields of a `Ticket` that explain its price and are kept when it is rebooked to another date."""
 
     code: str | UnsetType = UNSET
@@ -129,8 +120,7 @@ class MovedDiscount:
     refunded_minor: int | UnsetType = UNSET
 
 
-@dataclass(frozen=True, slots=True)
-class OpenedPayment:
+class OpenedPayment(Struct, frozen=True):
     """An online payment that has been started and may still complete."""
 
     id: str
@@ -147,15 +137,14 @@ class OpenedPayment:
     """The order id of the previous holder who started the payment, if any."""
 
 
-@dataclass(frozen=True, slots=True)
-class Payment:
+class Payment(Struct, frozen=True):
     """How a registration is paid, and on which terms. The money itself is in its `Account`.
 
     - `paid_minor` is the total that has been paid.
     - `questions` lists unmatched payments that may be for the registration.
     - `overdue` means that its seats are still held after their deadline.
     - `promised` holds the refund terms at the purchase, earliest first.
-    - `practice` marks test mode: no money moved, and the tickets cannot be checked in.
+    - In `test_mode`, no money moved, and the tickets cannot be checked in.
     - `bought_ms` is the log time of the purchase, if the ticket was transferred since.
     - `lead_ms` moves refund deadlines earlier, to count from a course's start or a former occurrence.
     - `money` (payments) and `returned` (refunds) are written only by rules 6 to 10.
@@ -170,7 +159,7 @@ class Payment:
     """The online payment in progress, if any."""
     returned: tuple[Money, ...] | UnsetType = UNSET
     promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
-    practice: bool | UnsetType = UNSET
+    test_mode: bool | UnsetType = field(default=UNSET, name="practice")
     bought_ms: int | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
     refunded_days: tuple[str, ...] | UnsetType = UNSET

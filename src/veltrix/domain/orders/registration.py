@@ -1,11 +1,8 @@
 """A registration for one or more tickets, which are decided together.
 
-Stored fields keep older names: `seats` holds tickets and add-ons, `category` a ticket type, `spot` a
-reserved seat, and `card` a pass.
-
 `Registration` and `Ticket` are values: only the code that creates one assigns to its fields. The dataclasses
 are not frozen, because that would make creating them three times slower, and every command creates some.
-Personal data is only in the encrypted `box`.
+Personal data is only in the encrypted `payload`.
 
 Fields that are `UNSET` by default were added after the first release. Unset ones are not written, so stored
 registrations keep their bytes. "Rules 10" is version 10 of the business rules.
@@ -18,11 +15,10 @@ that forgets a status, so search the source, the SQL and the templates for the m
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType, field
 
 from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.accounts.account import MoneySource as MoneySource
@@ -45,6 +41,7 @@ from veltrix.domain.orders.payment import Payment as Payment
 from veltrix.domain.orders.payment import PaymentMethod as PaymentMethod
 from veltrix.domain.orders.payment import PaymentState as PaymentState
 from veltrix.domain.orders.payment import PromisedRefund as PromisedRefund
+from veltrix.domain.values import replace
 
 
 class RegistrationStatus(StrEnum):
@@ -92,8 +89,7 @@ class Source(StrEnum):
     IMPORT = "import"
 
 
-@dataclass(frozen=True, slots=True)
-class Origin:
+class Origin(Struct, frozen=True):
     """The keyed hashes of an order's IP network and mailbox. Unpaid tickets count towards both limits.
 
     The network is a whole prefix, so even the key reveals no visitor's address. A `provisional` order
@@ -119,13 +115,12 @@ LEGACY_INVOICE_DATE_OFFSET: Final = 1_000
 """The offset before rules version 9. It overlaps with real ticket numbers of large events."""
 
 
-@dataclass(frozen=True, slots=True)
-class InvoiceLine:
+class InvoiceLine(Struct, frozen=True):
     """An invoice line for identical tickets, with their displayed `title` and unit price including tax."""
 
     title: str
-    category: str
-    seats: tuple[int, ...]
+    ticket_type: str = field(name="category")
+    ticket_numbers: tuple[int, ...] = field(name="seats")
     """The ticket numbers, which survive transfers and rebookings. See the offsets above."""
     price_minor: int
     tax_bp: int = 0
@@ -147,15 +142,15 @@ class InvoiceLine:
     """Whether a postponement has abandoned the line's `day` (since rules 15)."""
 
 
-@dataclass(frozen=True, slots=True)
-class Invoice:
+class Invoice(Struct, frozen=True):
     """An immutable invoice, or a credit note (`cancels`) for the invoice named in `about`.
 
     - `number` has no gaps in an event, and `range` identifies the event's last restore from backup.
     - `date` (of issue), `starts` and `ends` (of the service) and `due` are the event's local dates.
     - `paid_minor` was paid at issue, including `others_paid_minor` in the order's other registrations.
     - `holder` is the buyer's holder version, and `version` the registration's version at issue.
-    - `box` holds the seller, buyer and attendee names; if unset, the previous document's `box` applies.
+    - `payload` holds the seller, buyer and attendee names; if unset, the previous document's `payload`
+      applies.
 
     Rules 10 and earlier stored no `order`, and split an invoice when a ticket was transferred. `received`
     marks the recipient's part, and `partly` a document that corrects only part of an invoice.
@@ -175,7 +170,7 @@ class Invoice:
     due: str | UnsetType = UNSET
     cancels: bool | UnsetType = UNSET
     about: str | UnsetType = UNSET
-    box: EncryptedPayload | UnsetType = UNSET
+    payload: EncryptedPayload | UnsetType = field(default=UNSET, name="box")
     received: bool | UnsetType = UNSET
     version: int = 0
     others_paid_minor: int | UnsetType = UNSET
@@ -206,11 +201,10 @@ class Invoice:
 
     def total_minor(self) -> int:
         """Return the total including tax, which is positive for credit notes too."""
-        return sum(line.price_minor * len(line.seats) for line in self.lines)
+        return sum(line.price_minor * len(line.ticket_numbers) for line in self.lines)
 
 
-@dataclass(frozen=True, slots=True)
-class InvoiceWish:
+class InvoiceWish(Struct, frozen=True):
     """A request for an invoice, made at registration. The invoice is issued once something is charged.
 
     A `receipt` is issued only after payment. `together` defers the invoice until all dates of a booking are
@@ -219,17 +213,16 @@ class InvoiceWish:
 
     prefix: str
     language: str
-    box: EncryptedPayload
+    payload: EncryptedPayload = field(name="box")
     receipt: bool | UnsetType = UNSET
     together: bool | UnsetType = UNSET
     withheld: bool | UnsetType = UNSET
     """A restore may have lost the invoice, so it is issued only on a new request."""
     address_lost: bool | UnsetType = UNSET
-    """The invoice is `withheld` for another reason: the key of `box` was destroyed too early."""
+    """The invoice is `withheld` for another reason: the key of `payload` was destroyed too early."""
 
 
-@dataclass(frozen=True, slots=True)
-class FormerHolder:
+class FormerHolder(Struct, frozen=True):
     """Somebody who transferred the whole registration, and keeps their order.
 
     Their order link is signed with `holder`: their last holder version, or a new one after a correction.
@@ -238,11 +231,10 @@ class FormerHolder:
     order: str
     holder: int
     person: str
-    box: EncryptedPayload
+    payload: EncryptedPayload = field(name="box")
 
 
-@dataclass(slots=True)
-class Registration(OrderItems):
+class Registration(OrderItems, Struct):
     """The state of one registration (order). `version` counts its recorded changes, from 1."""
 
     id: str
@@ -252,8 +244,8 @@ class Registration(OrderItems):
     status: RegistrationStatus
     person: str
     """The keyed hash of the e-mail address of the contact, the person who registered."""
-    box: EncryptedPayload
-    seats: tuple[Ticket, ...]
+    payload: EncryptedPayload = field(name="box")
+    items: tuple[Ticket, ...] = field(name="seats")
     decided_ms: int
     changed_ms: int
     version: int = 1
@@ -272,7 +264,7 @@ class Registration(OrderItems):
     invoice_wish: InvoiceWish | UnsetType = UNSET
     booking: str | UnsetType = UNSET
     """An id shared by the registrations for occurrences of a series that were booked together."""
-    card: Pass | UnsetType = UNSET
+    pass_state: Pass | UnsetType = field(default=UNSET, name="card")
     """The state of the passes bought with this registration, once one is used or changed."""
     visit: PassVisit | UnsetType = UNSET
     """Set if a pass paid for this registration."""
@@ -321,12 +313,12 @@ class Registration(OrderItems):
             holder = version_before(holder, self.holder_skips)
         return 1 if version_before(holder, self.holder_skips) == 0 else holder
 
-    def boxes(self) -> list[EncryptedPayload]:
+    def payloads(self) -> list[EncryptedPayload]:
         """The personal data in use: of the contact, of attendees with their own, and of former holders."""
         return [
-            self.box,
-            *(ticket.box for ticket in self.seats if ticket.box is not None),
-            *(former.box for former in self.former_holders or ()),
+            self.payload,
+            *(ticket.payload for ticket in self.items if ticket.payload is not None),
+            *(former.payload for former in self.former_holders or ()),
         ]
 
     def invoices_under(self, key_id: str) -> list[Invoice]:
@@ -334,7 +326,7 @@ class Registration(OrderItems):
         invoices = []
         current_key_id = ""
         for invoice in self.invoices or ():
-            current_key_id = current_key_id if invoice.box is UNSET else invoice.box.key_id
+            current_key_id = current_key_id if invoice.payload is UNSET else invoice.payload.key_id
             if current_key_id == key_id:
                 invoices.append(invoice)
         return invoices
@@ -343,7 +335,7 @@ class Registration(OrderItems):
         """Return the invoice's last day of retention: 31 December, `years` years after the last document
         that shares its encryption key.
         """
-        keys = (document.box.key_id for document in self.invoices or () if document.box is not UNSET)
+        keys = (document.payload.key_id for document in self.invoices or () if document.payload is not UNSET)
         *_, last_document = next(
             (documents for documents in map(self.invoices_under, keys) if invoice in documents), [invoice]
         )
@@ -360,11 +352,11 @@ class Registration(OrderItems):
 
     def with_items(self, change: Callable[[Ticket], Ticket]) -> Registration:
         """Return a copy in which each item has passed through `change`."""
-        return replace(self, seats=tuple(map(change, self.seats)))
+        return replace(self, items=tuple(map(change, self.items)))
 
     def set_tickets(self, tickets: tuple[Ticket, ...]) -> None:
         """Replace the tickets, and derive a confirmed registration's deadline from its held add-ons."""
-        self.seats = tickets
+        self.items = tickets
         if self.status is not RegistrationStatus.CONFIRMED:
             return
         ends = [ticket.held_until_ms for ticket in tickets]
@@ -380,7 +372,7 @@ class Registration(OrderItems):
             return None
         if self.status is RegistrationStatus.HELD:
             return self.payment.missed_ms or None
-        return max(ticket.overdue_since_ms or 0 for ticket in self.seats) or None
+        return max(ticket.overdue_since_ms or 0 for ticket in self.items) or None
 
     @property
     def pay_by_ms(self) -> int | None:
@@ -395,18 +387,18 @@ class Registration(OrderItems):
         """
         if self.invitation is UNSET or self.status is RegistrationStatus.DELETED:
             return False
-        return self.status in ACTIVE or any(ticket.passed_on for ticket in self.seats)
+        return self.status in ACTIVE or any(ticket.passed_on for ticket in self.items)
 
     def has_paid_elsewhere(self) -> bool:
-        return any(ticket.active and ticket.is_paid_elsewhere for ticket in self.seats)
+        return any(ticket.active and ticket.is_paid_elsewhere for ticket in self.items)
 
     def seat_of(self, ticket: Ticket) -> str | None:
         """Return the reserved seat that the ticket occupies, if any."""
-        return ticket.spot if ticket.spot is not UNSET and ticket.active and self.status in SEATED else None
+        return ticket.seat if ticket.seat is not UNSET and ticket.active and self.status in SEATED else None
 
     def reserved_seats(self) -> dict[int, str]:
         """Return the occupied reserved seats, by ticket number."""
-        return {ticket.number: seat for ticket in self.seats if (seat := self.seat_of(ticket))}
+        return {ticket.number: seat for ticket in self.items if (seat := self.seat_of(ticket))}
 
     def mailed_tickets(self) -> list[Ticket]:
         """The tickets whose codes are in the contact's mails, and were not used yet."""
@@ -424,13 +416,13 @@ class Registration(OrderItems):
             return True
         return self.status in SEATED and any(
             ticket.active and ticket.addon is not UNSET and ticket.addon.status is AddOnStatus.WAITING
-            for ticket in self.seats
+            for ticket in self.items
         )
 
     @property
     def is_test_mode(self) -> bool:
         """Whether the order was placed in test mode."""
-        return self.payment is not UNSET and self.payment.practice is True
+        return self.payment is not UNSET and self.payment.test_mode is True
 
     @property
     def is_test(self) -> bool:
@@ -448,7 +440,7 @@ class Registration(OrderItems):
         return sum(
             ticket.fee_minor
             + (ticket.price_minor if seated and ticket.has_place and ticket.kept_minor is UNSET else 0)
-            for ticket in self.seats
+            for ticket in self.items
         )
 
     def is_listed(self) -> bool:
@@ -457,14 +449,14 @@ class Registration(OrderItems):
 
     def has_price(self) -> bool:
         """Whether any ticket has a price, including cancelled tickets."""
-        for ticket in self.seats:  # noqa: SIM110 - `any` takes three times as long, and this is a hot path
+        for ticket in self.items:  # noqa: SIM110 - `any` takes three times as long, and this is a hot path
             if ticket.price_minor:
                 return True
         return False
 
     def kept_minor(self) -> int:
         """The sum of its cancellation fees."""
-        return sum(ticket.fee_minor for ticket in self.seats)
+        return sum(ticket.fee_minor for ticket in self.items)
 
     def spendable_minor(self) -> int:
         """Return the money available for tickets and fees. If expired, that includes other payers' money."""
@@ -507,8 +499,8 @@ class Registration(OrderItems):
             self.arrival,
             self.status,
             self.person,
-            self.box,
-            self.seats,
+            self.payload,
+            self.items,
             self.decided_ms,
             at_ms,
             self.version + 1,
@@ -522,7 +514,7 @@ class Registration(OrderItems):
             self.invoices,
             self.invoice_wish,
             self.booking,
-            self.card,
+            self.pass_state,
             self.visit,
             self.corrected,
             self.from_booking,

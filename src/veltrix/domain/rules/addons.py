@@ -4,15 +4,14 @@ Unlike tickets, add-ons are decided one by one. If Ada orders two tickets with a
 workshop has one seat left, the first add-on is `GIVEN`. The second is `WAITING` if the waitlist has room, and
 otherwise `FULL`. Ada gets both tickets in either case.
 
-An add-on is stored beside its ticket in `Registration.seats`, as a `Ticket` whose `addon` field holds the
-status and the ticket's number. Its `category` is the key of its ticket type, and its `kind` adds the time
-slot, if any. `free_seats` counts the seats left in each capacity pool.
+An add-on is stored beside its ticket in `Registration.items`, as a `Ticket` whose `addon` field holds the
+status and the ticket's number. Its `kind` is the key of its ticket type with the time slot, if any.
+`free_seats` counts the seats left in each capacity pool.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -42,12 +41,13 @@ from veltrix.domain.rules.lookup import (
 )
 from veltrix.domain.rules.slots.choosing import chosen_slot, ordered_slot, slot_conflict, ticket_kinds
 from veltrix.domain.slots.timetable import find_slot, is_on_days_of
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist import PoolDemand
 from veltrix.domain.waitlist_promotion import could_ever_fit, has_room, must_queue, seated_addon, take_seats
 
 
 def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
-    """Add an add-on to the ticket with the number `body.seat`.
+    """Add an add-on to the ticket with the number `body.ticket_number`.
 
     The add-on gets a seat or joins the waitlist.
 
@@ -58,37 +58,37 @@ def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    # `envelope.seat` is set if the request came through a single ticket's link.
-    if context.envelope.seat is not None:
+    # `envelope.ticket_number` is set if the request came through a single ticket's link.
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    ticket = active_ticket(registration, body.seat)
+    ticket = active_ticket(registration, body.ticket_number)
     if ticket is None or ticket.addon is not UNSET:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
     event = context.event_state
     access_code = ticket_code(context, registration, ticket)
-    if refusal := ticket_type_refusal(context, body.category, access_code):
+    if refusal := ticket_type_refusal(context, body.ticket_type, access_code):
         return refusal
-    slot = chosen_slot(context, body.category, body.slot)
+    slot = chosen_slot(context, body.ticket_type, body.slot)
     if isinstance(slot, StepResult):
         return slot
-    kind = ticket_kind_key(body.category, slot)
+    kind = ticket_kind_key(body.ticket_type, slot)
     other_kinds = [other.kind for other in active_addons(registration, ticket.number)]
-    if conflict := addon_conflict(context, ticket.category, other_kinds, kind):
+    if conflict := addon_conflict(context, ticket.ticket_type, other_kinds, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     free_seats = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
     status = _addon_status(context, event.need_of((kind,)), free_seats)
     if status is AddOnStatus.FULL:
-        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    addon = _new_addon(context, registration, ticket, body.category, access_code)
+        return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
+    addon = _new_addon(context, registration, ticket, body.ticket_type, access_code)
     addon.addon, addon.slot = AddOn(ticket.number, context.arrival, status), slot or UNSET
     if has_lapsed(context, registration, addon, context.channel):
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, "the ticket's days are over or cancelled")
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "the ticket's days are over or cancelled")
     # If the add-on must be paid first, its seat is only held until a deadline.
     if status is AddOnStatus.GIVEN and registration.status in SEATED:
         addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
     after = next_version(context, registration)
-    after.set_tickets((*(item for item in registration.seats if item.number != addon.number), addon))
-    return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=addon.number))
+    after.set_tickets((*(item for item in registration.items if item.number != addon.number), addon))
+    return accepted(context.fact(FactKind.ADDON_CHOSEN, after, ticket_number=addon.number))
 
 
 def _new_addon(
@@ -103,13 +103,13 @@ def _new_addon(
     assert ticket_type is not None, "an unknown ticket type is refused"
     reusable_numbers = (
         item.number
-        for item in registration.seats
+        for item in registration.items
         if is_addon_to(item, ticket.number)
-        and item.category == type_key
+        and item.ticket_type == type_key
         and not (item.active or item.fee_minor)
     )
     addon = Ticket(
-        next(reusable_numbers, context.event_state.next_seat),
+        next(reusable_numbers, context.event_state.next_ticket_number),
         type_key,
         price_with(code, ticket_type),
         ticket_type.currency,
@@ -122,18 +122,18 @@ def _new_addon(
 def ordered_addons(context: Context, registration: Registration, body: Register) -> Iterator[Ticket]:
     """The add-ons of a new registration that has only its tickets so far."""
     event = context.event_state
-    tickets = registration.seats
+    tickets = registration.items
     free_seats = None
     if registration.status in SEATED:
         free_seats = event.free_seats()
         take_seats(free_seats, event.need_of(ticket_kinds(body)))
-    # `next_seat` is the next unused ticket number. `chosen.seat` is an index into the order's tickets.
-    for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
-        ticket_type = event.event.spec.ticket_type(chosen.category)
+    # `chosen.ticket_number` is an index into the order's tickets.
+    for number, chosen in enumerate(body.addons or (), event.next_ticket_number + len(tickets)):
+        ticket_type = event.event.spec.ticket_type(chosen.ticket_type)
         assert ticket_type is not None, "an unknown ticket type is refused"
         addon = Ticket(number, ticket_type.key, ticket_type.price_minor, ticket_type.currency)
-        addon.slot = ordered_slot(body, number - event.next_seat)
-        _decide_addon(context, addon, tickets[chosen.seat].number, free_seats)
+        addon.slot = ordered_slot(body, number - event.next_ticket_number)
+        _decide_addon(context, addon, tickets[chosen.ticket_number].number, free_seats)
         yield addon
 
 
@@ -189,19 +189,21 @@ def _addon_status(
 def combination_refusal(context: Context, body: Register) -> StepResult | None:
     """Return a refusal if the tickets and add-ons of a new registration cannot be combined."""
     # Fast path for an order of plain tickets.
-    if body.addons is UNSET and context.event_state.always_offers(body.categories):
+    if body.addons is UNSET and context.event_state.always_offers(body.ticket_types):
         return None
-    for key in body.categories:
+    for key in body.ticket_types:
         if not _is_ticket(context, key):
             return refused(Refusal.ADDON_NOT_ALLOWED, f"{key!r} is an add-on; choose it with a ticket")
     addons_by_ticket: dict[int, list[str]] = {}
     # The command lists the slots of the add-ons after those of the tickets, hence the starting index.
-    for index, addon in enumerate(body.addons or (), len(body.categories)):
-        kind = ticket_kind_key(addon.category, ordered_slot(body, index))
-        if not 0 <= addon.seat < len(body.categories):
-            return refused(Refusal.ADDON_NOT_ALLOWED, f"there is no ticket {addon.seat} for an add-on")
-        other_kinds = addons_by_ticket.setdefault(addon.seat, [])
-        if conflict := addon_conflict(context, body.categories[addon.seat], other_kinds, kind):
+    for index, addon in enumerate(body.addons or (), len(body.ticket_types)):
+        kind = ticket_kind_key(addon.ticket_type, ordered_slot(body, index))
+        if not 0 <= addon.ticket_number < len(body.ticket_types):
+            return refused(
+                Refusal.ADDON_NOT_ALLOWED, f"there is no ticket {addon.ticket_number} for an add-on"
+            )
+        other_kinds = addons_by_ticket.setdefault(addon.ticket_number, [])
+        if conflict := addon_conflict(context, body.ticket_types[addon.ticket_number], other_kinds, kind):
             return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
         other_kinds.append(kind)
     return None
@@ -239,14 +241,14 @@ def move_conflict(
     addons = active_addons(registration, ticket.number)
     if item.addon is not UNSET:
         other_kinds = [addon.kind for addon in addons if addon is not item]
-        return addon_conflict(context, ticket.category, other_kinds, kind)
+        return addon_conflict(context, ticket.ticket_type, other_kinds, kind)
     if not _is_ticket(context, type_key):
         return f"{type_key!r} is an add-on, and the seat is a ticket"
     if (
         len(
             {
                 ticket_type.admits
-                for ticket_type in map(spec.ticket_type, (type_key, item.category))
+                for ticket_type in map(spec.ticket_type, (type_key, item.ticket_type))
                 if ticket_type
             }
         )
@@ -254,12 +256,12 @@ def move_conflict(
     ):
         return f"{type_key!r} is for another number of people than the ticket"
     for addon in addons:
-        ticket_type = spec.ticket_type(addon.category)
+        ticket_type = spec.ticket_type(addon.ticket_type)
         slot = find_slot(spec, addon.slot)
         if (ticket_type and not ticket_type.adds_to(type_key)) or (
             slot and not is_on_days_of(spec, type_key, slot)
         ):
-            return f"the ticket has add-on {addon.category!r}, which does not go with {type_key!r}"
+            return f"the ticket has add-on {addon.ticket_type!r}, which does not go with {type_key!r}"
     return None
 
 

@@ -1,7 +1,7 @@
 """Checks whether a person may register or choose a ticket type, before free seats are considered.
 
 The rules for new and changed registrations chain these checks. Each `…_refusal` function returns the first
-reason to refuse the command (`body`), or None. `body.categories` has one ticket type key per ticket.
+reason to refuse the command (`body`), or None. `body.ticket_types` has one ticket type key per ticket.
 
 Restrictions depend on who sells. For example, the registration window stops a buyer at the checkout, but not
 an organizer who adds a guest; `context.enforces` makes that distinction. Logged commands must replay with the
@@ -21,7 +21,7 @@ from veltrix.domain.events.event import AccessCode, EventSpec, EventStatus, Tick
 from veltrix.domain.money.pricing import choices_of, code_uses, ordered_prices_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, network_share
-from veltrix.domain.orders.groups import missing_seats
+from veltrix.domain.orders.groups import missing_members
 from veltrix.domain.orders.registration import Arrangement, Origin, PaymentMethod, Registration, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy, SalesChannel, is_in_window
@@ -53,7 +53,7 @@ def code_refusal(context: Context, body: Register) -> StepResult | None:
     spec = context.event.spec
     if not (spec.access_codes or spec.code_batches or context.event_state.locked):
         return None
-    if spec.codes_by_category:
+    if spec.codes_by_ticket_type:
         return _ticket_type_code_refusal(context, body)
     return _event_code_refusal(context, body)
 
@@ -68,7 +68,7 @@ def _event_code_refusal(context: Context, body: Register) -> StepResult | None:
     code = spec.access_code(body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
-    if not code.applies_to(body.categories):
+    if not code.applies_to(body.ticket_types):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
     is_used_up = code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses
     if is_used_up and not only_donates(context, body):
@@ -106,7 +106,7 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
     if not all(code.unlocks(type_keys) for type_keys in locked_tickets):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if not code.categories:  # a donation uses only a code that names it
+    if not code.ticket_types:  # a donation uses only a code that names it
         types_per_ticket = [keys for keys in types_per_ticket if context.tickets_among([*keys])]
         locked_tickets = [keys for keys in locked_tickets if context.tickets_among([*keys])]
     if code.uses is None or not any(
@@ -121,7 +121,7 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
 
 
 def only_donates(context: Context, body: Register) -> bool:
-    return not context.counts_donations and context.event.spec.are_donations(body.categories)
+    return not context.counts_donations and context.event.spec.are_donations(body.ticket_types)
 
 
 def invitation_refusal(context: Context, body: Register) -> StepResult | None:
@@ -182,31 +182,33 @@ def party_refusal(context: Context, body: Register) -> StepResult | None:
     if (
         body.addons is UNSET
         and body.invitation is UNSET
-        and context.event_state.always_offers(body.categories)
+        and context.event_state.always_offers(body.ticket_types)
     ):
         return None
     spec = context.event.spec
     off_sale_key: str | None = None
-    for key in (*body.categories, *(addon.category for addon in body.addons or ())):
+    for key in (*body.ticket_types, *(addon.ticket_type for addon in body.addons or ())):
         ticket_type = spec.ticket_type(key)
         if ticket_type is None:
-            return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
+            return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
         if not is_on_sale(context, ticket_type, context.channel):
             off_sale_key = key
     if off_sale_key is not None:
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale_key!r} is not on sale now")
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {off_sale_key!r} is not on sale now")
     max_tickets = (
-        spec.seats_per_registration
+        spec.tickets_per_registration
         if context.enforces(Policy.TICKET_LIMITS)
-        else limits.SEATS_PER_REGISTRATION_MAX
+        else limits.TICKETS_PER_REGISTRATION_MAX
     )
     if body.invitation is not UNSET:
         max_tickets = min(max_tickets, 1 + body.invitation.companions)
-    donations = len(body.categories) - len(context.tickets_among(body.categories))
-    max_seats = min(max_tickets + donations, limits.SEATS_PER_REGISTRATION_MAX)
-    if not 1 <= len(body.categories) <= max_seats:
-        return refused(Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {max_seats} are allowed")
-    if missing := missing_seats(spec, body.categories):
+    donations = len(body.ticket_types) - len(context.tickets_among(body.ticket_types))
+    max_items = min(max_tickets + donations, limits.TICKETS_PER_REGISTRATION_MAX)
+    if not 1 <= len(body.ticket_types) <= max_items:
+        return refused(
+            Refusal.PARTY_TOO_LARGE, f"{len(body.ticket_types)} seats; 1 to {max_items} are allowed"
+        )
+    if missing := missing_members(spec, body.ticket_types):
         return refused(Refusal.PARTY_TOO_LARGE, f"a group of category {missing[0]!r} is incomplete")
     return None
 
@@ -215,16 +217,16 @@ def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> 
     """Refuse if an existing order with this access code cannot get the ticket type."""
     ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
-        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
+        return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
     has_ended = context.has(Fix.UNIFORM_SALE_CHECKS) and context.event.spec.has_ended(context.now_ms)
     if (has_ended and context.enforces(Policy.PAST_PERIOD)) or not is_on_sale(
         context, ticket_type, context.channel
     ):
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {key!r} is not on sale now")
     needs_code = key in context.event_state.locked and context.enforces(Policy.ACCESS_CODE)
     if needs_code and (code is None or not code.unlocks((key,))):
         detail = f"category {key!r} is only for people with a code for it"
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, detail)
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, detail)
     return None
 
 
@@ -269,7 +271,7 @@ def price_refusal(context: Context, body: Register) -> StepResult | None:
         return refused(Refusal.PRICE_REFUSED, "only the organizer makes an arrangement")
     if body.prices is UNSET:
         return None
-    for key, price_minor in zip(body.categories, body.prices, strict=False):
+    for key, price_minor in zip(body.ticket_types, body.prices, strict=False):
         ticket_type = context.event.spec.ticket_type(key)
         if price_minor is None or ticket_type is None:
             continue
@@ -349,10 +351,10 @@ def person_limit_refusal(
     replaced_parties = [party for order in replaced if (party := context.tickets_of(order))]
     if spec.one_per_email and holdings.registrations > len(replaced_parties):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    owned_tickets = holdings.seats - sum(map(len, replaced_parties))
-    if spec.seats_per_person is not None and owned_tickets + tickets > spec.seats_per_person:
-        detail = f"{owned_tickets} seats are held; {spec.seats_per_person} are allowed"
-        return refused(Refusal.SEATS_PER_PERSON, detail)
+    owned_tickets = holdings.ticket_count - sum(map(len, replaced_parties))
+    if spec.tickets_per_person is not None and owned_tickets + tickets > spec.tickets_per_person:
+        detail = f"{owned_tickets} seats are held; {spec.tickets_per_person} are allowed"
+        return refused(Refusal.TICKETS_PER_PERSON, detail)
     return None
 
 
@@ -367,7 +369,7 @@ def _holdings(context: Context, person: str) -> Person:
     """The person's orders and tickets that count towards limits."""
     held = context.event_state.person(person)
     if context.counts_donations:
-        return Person(held.registrations + held.donation_orders, held.seats + held.donations)
+        return Person(held.registrations + held.donation_orders, held.ticket_count + held.donations)
     return held
 
 
@@ -416,7 +418,7 @@ def network_refusal(
         spec.unpaid_limit is None
         or origin.verified
         or added_tickets <= 0
-        or unpaid + added_tickets <= spec.seats_per_registration
+        or unpaid + added_tickets <= spec.tickets_per_registration
     ):
         return None
     if unpaid + added_tickets <= network_allowance(spec, spec.unpaid_limit, provisional=provisional):

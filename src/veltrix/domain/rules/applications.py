@@ -7,8 +7,6 @@ person applied.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET
 
 from veltrix.domain.commands import Approve, Decline
@@ -25,6 +23,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal
 from veltrix.domain.rules.granting import readmit, seat_or_waitlist
 from veltrix.domain.rules.lookup import find_any_registration, next_version
+from veltrix.domain.values import replace
 
 
 def approve(context: Context, body: Approve) -> StepResult:
@@ -50,7 +49,7 @@ def decline(context: Context, body: Decline) -> StepResult:
         return application
     after = next_version(context, application, status=RegistrationStatus.DECLINED)
     # The command may carry a replacement for the encrypted personal data.
-    after.box = body.box or after.box
+    after.payload = body.payload or after.payload
     return accepted(context.fact(FactKind.REGISTRATION_DECLINED, after))
 
 

@@ -9,7 +9,6 @@ orders: the ticket for Ada's, and the dinner for Ben's. `order` is always an ord
 from __future__ import annotations
 
 from copy import copy
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -25,6 +24,7 @@ from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.registration import SEATED, Invoice, InvoiceLine, Registration
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
 from veltrix.domain.slots.timetable import Slot, find_slot
+from veltrix.domain.values import replace
 
 
 def invoices_of(registration: Registration, order: str) -> list[Invoice]:
@@ -99,45 +99,46 @@ def charged_to(
     if order == account.order and not is_event_cancelled:
         charges += _free_charges(order, registration)
     donations = {item.number for item in registration.donations(with_ended=True) if account.keeps_donations}
-    slot_keys = {ticket.number: ticket.slot for ticket in registration.seats if names_slots}
+    slot_keys = {ticket.number: ticket.slot for ticket in registration.items if names_slots}
     downgraded_numbers = {
         ticket.number
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.downgrade_fee_minor and is_charged(registration, ticket)
     }
     # Tickets with identical lines are merged into one line, which lists their numbers.
     numbers_by_line: dict[InvoiceLine, list[int]] = {}
     # An add-on that was swapped for an equivalent keeps the ticket type under which it was invoiced.
     invoiced_types = {
-        ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as
+        ticket.number: ticket.invoiced_as for ticket in registration.items if ticket.invoiced_as
     }
-    # A charge's `seat` is its ticket's number. Its `pot` says whether it is a price, a fee, or money that
-    # the organizer has yet to keep or refund.
-    for charge in sorted(charges, key=lambda charge: charge.seat):
-        for line in _lines_of(event, charge, find_slot(event.spec, slot_keys.get(charge.seat)), language):
-            if charge.pot is Pot.PRICE and (not is_event_cancelled or charge.seat in donations):
+    # Its `pot` says whether it is a price, a fee, or money that the organizer has yet to keep or refund.
+    for charge in sorted(charges, key=lambda charge: charge.ticket_number):
+        for line in _lines_of(
+            event, charge, find_slot(event.spec, slot_keys.get(charge.ticket_number)), language
+        ):
+            if charge.pot is Pot.PRICE and (not is_event_cancelled or charge.ticket_number in donations):
                 price_line = (
-                    replace(line, category=invoiced_types[charge.seat])
-                    if charge.seat in invoiced_types
+                    replace(line, ticket_type=invoiced_types[charge.ticket_number])
+                    if charge.ticket_number in invoiced_types
                     else line
                 )
-                numbers_by_line.setdefault(price_line, []).append(charge.seat)
+                numbers_by_line.setdefault(price_line, []).append(charge.ticket_number)
             else:
-                is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded_numbers
+                is_downgrade = charge.pot is Pot.FEE and charge.ticket_number in downgraded_numbers
                 retained_line = replace(_as_retained_line(line, charge.pot), downgrade=is_downgrade or UNSET)
-                numbers_by_line.setdefault(retained_line, []).append(charge.seat)
-    lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in numbers_by_line.items())
+                numbers_by_line.setdefault(retained_line, []).append(charge.ticket_number)
+    lines = tuple(replace(line, ticket_numbers=tuple(numbers)) for line, numbers in numbers_by_line.items())
     paid_by_ticket = _paid_by_ticket(account, charges)
     return InvoiceCharges(lines, sum(minor for _, minor in paid_by_ticket), paid_by_ticket)
 
 
 def _paid_by_ticket(account: Account, charges: list[TicketCharge]) -> tuple[tuple[int, int], ...]:
     """Return the ticket number and amount of each part of a payment that pays one of these charges."""
-    claims = {(charge.seat, charge.order, charge.pot) for charge in charges}
+    claims = {(charge.ticket_number, charge.order, charge.pot) for charge in charges}
     return tuple(
-        (funds.seat, funds.amount_minor)
+        (funds.ticket_number, funds.amount_minor)
         for funds in account.funds
-        if (funds.seat, funds.order, funds.pot) in claims
+        if (funds.ticket_number, funds.order, funds.pot) in claims
     )
 
 
@@ -146,9 +147,9 @@ def _free_charges(order: str, registration: Registration) -> list[TicketCharge]:
     # `rates` are (VAT rate, weight) pairs: here, the whole amount is taxed at 0%.
     return [
         TicketCharge(
-            ticket.number, order, Pot.PRICE, amount_minor=0, category=ticket.category, rates=((0, 1),)
+            ticket.number, order, Pot.PRICE, amount_minor=0, ticket_type=ticket.ticket_type, rates=((0, 1),)
         )
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.part_of is UNSET  # a group ticket is listed once, not for each member
         and not ticket.price_minor
         and not ticket.covered_minor  # not a priced ticket that was given away or paid elsewhere
@@ -194,13 +195,15 @@ def _lines_of(event: Event, charge: TicketCharge, slot: Slot | None, language: s
 
     For example, a €100 ticket that includes €30 of catering gives lines of €70 and €30.
     """
-    type_key = charge.category
+    type_key = charge.ticket_type
     price_minor = charge.amount_minor
-    ticket_type = event.spec.ticket_type(charge.category)
+    ticket_type = event.spec.ticket_type(charge.ticket_type)
     if ticket_type is None:
         parts = split_proportionally(price_minor, dict(charge.rates))
         return [
-            InvoiceLine(title=type_key, category=type_key, seats=(), price_minor=part_minor, tax_bp=tax_bp)
+            InvoiceLine(
+                title=type_key, ticket_type=type_key, ticket_numbers=(), price_minor=part_minor, tax_bp=tax_bp
+            )
             for tax_bp, part_minor in parts.items()
         ]
     ticket_type = type_as_sold(event, ticket_type, charge.rates)

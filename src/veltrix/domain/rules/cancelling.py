@@ -5,12 +5,11 @@ Suppose that the terms refund 80% of a paid €50 ticket. If the buyer or attend
 other €10 later. `judge_return` decides who may cancel what.
 
 The rule edits `after`, a copy of the registration, and returns it in a fact. Lookups return a `StepResult` to
-refuse the command. In stored fields, `seats` holds the tickets and `seat` is a ticket's number.
+refuse the command.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import partial
 
 from msgspec import UNSET
@@ -49,6 +48,7 @@ from veltrix.domain.rules.lookup import (
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason
+from veltrix.domain.values import replace
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
@@ -59,7 +59,7 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    if registration.status is RegistrationStatus.CANCELLED and body.seat is None:
+    if registration.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
         return accepted()
     if registration.status not in ACTIVE:
         return not_active(registration)
@@ -94,11 +94,13 @@ def cancel(context: Context, body: Cancel) -> StepResult:
         reason = ENTRY_WITHDRAWN
         if context.event.draw is None:  # the draw's entry list is not frozen yet
             after.entry = after.entry and replace(after.entry, listed=False)
-    kind = FactKind.REGISTRATION_CANCELLED if ends_order else FactKind.REGISTRATION_SEAT_CANCELLED
-    fact = context.fact(kind, after, seat=None if ends_order else verdict.items[0].number, reason=reason)
+    kind = FactKind.REGISTRATION_CANCELLED if ends_order else FactKind.REGISTRATION_TICKET_CANCELLED
+    fact = context.fact(
+        kind, after, ticket_number=None if ends_order else verdict.items[0].number, reason=reason
+    )
     result = accepted(fact, *confirm_if_paid(context, after, reason))
-    if (body.seat is None or body.together) and not ends_order and context.has(Fix.UNIFORM_RETURNS):
-        further = [number for number in leading_numbers(verdict.items) if number != fact.seat]
+    if (body.ticket_number is None or body.together) and not ends_order and context.has(Fix.UNIFORM_RETURNS):
+        further = [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
         if further and context.has(Fix.ONE_NOTICE):
             fact.together = (verdict.items[0].number, *further)
         result.then = partial(announce_further_items, context, fact, further)
@@ -112,18 +114,20 @@ def _mark_suspicious(after: Registration) -> None:
 
 
 def _verdict(context: Context, registration: Registration, body: Cancel) -> ReturnVerdict | StepResult:
-    """An attendee's link, for which `envelope.seat` is set, gives access only to that attendee's ticket."""
-    is_attendee = context.envelope.seat is not None
+    """An attendee's link, for which `envelope.ticket_number` is set, gives access only to that attendee's
+    ticket.
+    """
+    is_attendee = context.envelope.ticket_number is not None
     tickets = []
-    for number in () if body.seat is None else (body.seat, *(body.together or ())):
+    for number in () if body.ticket_number is None else (body.ticket_number, *(body.together or ())):
         ticket = active_ticket(registration, number)
         if ticket is None or not link_covers(context, ticket):
-            return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
+            return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {number}")
         if is_attendee and len(registration.group_of(ticket)) > 1:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact returns a group ticket")
         tickets.append(ticket)
     if is_attendee and not tickets:
-        return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
+        return refused(Refusal.UNKNOWN_TICKET, "a ticket's link cancels only that ticket; name its seat")
     if context.by_registrant:
         by = ReturnedBy.ATTENDEE if is_attendee else ReturnedBy.CONTACT
     else:
@@ -156,7 +160,7 @@ def _apply_course_fee(
     )
     charged_tickets = with_fee(before, max(0, fee_minor), spared, charge_now=context.by_registrant)
     # `with_fee` returns the same object for a ticket that it leaves alone. Such tickets stay as in `after`.
-    after.seats = tuple(
+    after.items = tuple(
         ticket if charged_ticket is original else charged_ticket
-        for original, charged_ticket, ticket in zip(before.seats, charged_tickets, after.seats, strict=True)
+        for original, charged_ticket, ticket in zip(before.items, charged_tickets, after.items, strict=True)
     )

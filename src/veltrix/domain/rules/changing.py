@@ -4,14 +4,11 @@ Each rule checks a command (`body`), builds the registration's next version (`af
 `StepResult` that accepts or refuses the command. Helpers return a `StepResult` only to refuse it. Old
 commands must replay unchanged, so `context.has(Fix.X)` asks whether the rules version in force includes a
 later correction.
-
-In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from functools import partial
 
 from msgspec import UNSET, UnsetType
@@ -35,7 +32,7 @@ from veltrix.domain.money.repricing import (
 )
 from veltrix.domain.money.unpaid import unpaid_items
 from veltrix.domain.money.vat import charged_rates, type_as_sold
-from veltrix.domain.orders.groups import seat_count
+from veltrix.domain.orders.groups import item_count
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import pass_terms_of
@@ -66,6 +63,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import broken_group, private_party
 from veltrix.domain.slots.schedule import is_attended
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import can_extend, hold_s, seated_addon
 
 
@@ -79,31 +77,32 @@ def move(context: Context, body: Move) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    if context.envelope.seat is not None:  # the request came through a single attendee's link
+    if context.envelope.ticket_number is not None:  # the request came through a single attendee's link
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     after = next_version(context, registration)
     needed_seats = Counter[str]()
-    if (named := registration.find_item(body.seat)) and named.part_of:
-        body = replace(body, seat=named.part_of)
+    if (named := registration.find_item(body.ticket_number)) and named.part_of:
+        body = replace(body, ticket_number=named.part_of)
     for number, type_key in _moved_items(context, registration, body).items():
         moved = _move_ticket(context, after, number, type_key, body.slot, needed_seats)
         if isinstance(moved, StepResult):
             return moved
-        after.seats = tickets_with(after, moved)
-    if after.seats == registration.seats:
+        after.items = tickets_with(after, moved)
+    if after.items == registration.items:
         return accepted()
     if refusal := _private_slot_refusal(context, registration, after):
         return refusal
-    old_ticket, new_ticket = (active_ticket(version, body.seat) for version in (registration, after))
-    if old_ticket and new_ticket and old_ticket.category != new_ticket.category:
+    old_ticket, new_ticket = (active_ticket(version, body.ticket_number) for version in (registration, after))
+    if old_ticket and new_ticket and old_ticket.ticket_type != new_ticket.ticket_type:
         if context.by_registrant:
             # A downgrade counts as a partial return, which may cost a quantity discount and a fee.
             fee_basis = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
+            rules_version = context.state.rules_version
             charge_downgrade_fee(
-                context.event, fee_basis, after, body.seat, context.now_ms, context.state.rules_version
+                context.event, fee_basis, after, body.ticket_number, context.now_ms, rules_version
             )
             if new_ticket.price_minor > old_ticket.price_minor and context.has(Fix.UNIFORM_SALE_CHECKS):
-                reprice_after_upgrade(context.event, registration, after, body.seat)
+                reprice_after_upgrade(context.event, registration, after, body.ticket_number)
         if context.has(Fix.UNIFORM_SALE_CHECKS):
             share_quantity_discount(context.event, after)
     # The new price may already exclude cancelled days of the event, which must not be refunded again.
@@ -128,33 +127,35 @@ def move(context: Context, body: Move) -> StepResult:
 
 
 def _accept_move(context: Context, before: Registration, after: Registration, body: Move) -> StepResult:
-    fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
+    fact = context.fact(FactKind.REGISTRATION_MOVED, after, ticket_number=body.ticket_number)
     further = [
         item.number
         for item in after.priced_units()
-        if item.number != body.seat and item.kind != before.item(item.number).kind
+        if item.number != body.ticket_number and item.kind != before.item(item.number).kind
     ]
     if further and context.has(Fix.ONE_NOTICE):
-        fact.together = (body.seat, *further)
+        fact.together = (body.ticket_number, *further)
     result = accepted(fact, *confirm_if_paid(context, after))
-    if body.whole_category:
+    if body.whole_type:
         result.then = partial(announce_further_items, context, fact, further)
     return result
 
 
 def _moved_items(context: Context, order: Registration, body: Move) -> dict[int, str | None]:
     """Return the numbers that move, further members of group tickets last, each with its new type if any."""
-    retyped, numbers = [body.seat], list(body.together or ())
-    named = active_ticket(order, body.seat)
-    if named and body.whole_category and not context.by_registrant:
-        retyped += [item.number for item in order.priced_units() if item.category == named.category]
+    retyped, numbers = [body.ticket_number], list(body.together or ())
+    named = active_ticket(order, body.ticket_number)
+    if named and body.whole_type and not context.by_registrant:
+        retyped += [item.number for item in order.priced_units() if item.ticket_type == named.ticket_type]
     if named and body.slot not in (UNSET, named.slot) and _binds_private_groups(context, order):
         numbers += [member.number for member in private_party(context.event.spec, order, named)]
     # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
-    leaders = {ticket.number: ticket.part_of for ticket in order.seats if ticket.part_of}
+    leaders = {ticket.number: ticket.part_of for ticket in order.items if ticket.part_of}
     numbers = [leaders.get(number, number) for number in retyped + numbers]
     numbers += [number for number, leader in leaders.items() if leader in numbers]
-    return {number: body.category if leaders.get(number, number) in retyped else None for number in numbers}
+    return {
+        number: body.ticket_type if leaders.get(number, number) in retyped else None for number in numbers
+    }
 
 
 def _binds_private_groups(context: Context, order: Registration) -> bool:
@@ -180,15 +181,15 @@ def _move_ticket(
     """
     item = active_ticket(registration, number)
     if item is None:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {number}")
     is_used_slot = context.has(Fix.UNIFORM_RETURNS) and is_attended(context.event.spec, registration, item)
     if context.by_registrant and (item.checked_in_ms is not None or is_used_slot):
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be moved")
     admission_ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert admission_ticket is not None, "add-ons are cancelled with their ticket"
     access_code = ticket_code(context, registration, admission_ticket)
-    type_key = item.category if new_type_key is None else new_type_key
-    changes_only_slot = slot is not UNSET and type_key == item.category
+    type_key = item.ticket_type if new_type_key is None else new_type_key
+    changes_only_slot = slot is not UNSET and type_key == item.ticket_type
     if not changes_only_slot and (refusal := ticket_type_refusal(context, type_key, access_code)):
         return refusal
     # A kind is the combination of a ticket type and a slot.
@@ -227,7 +228,7 @@ def _kind_after_move(
     """
     current_slot = find_slot(context.timed_spec, ticket.slot)
     if requested_slot in (UNSET, ticket.slot) and (
-        type_key == ticket.category or (current_slot and type_key in current_slot.row.categories)
+        type_key == ticket.ticket_type or (current_slot and type_key in current_slot.row.ticket_types)
     ):
         return ticket_kind_key(type_key, ticket.slot)
     if (
@@ -286,7 +287,7 @@ def _apply_move(
 ) -> Ticket | StepResult:
     """Return the ticket with its new type or slot and its new price, or a refusal."""
     event, spec, (type_key, slot) = context.event_state, context.event.spec, split_ticket_kind_key(kind)
-    old_type, new_type = spec.ticket_type(ticket.category), spec.ticket_type(type_key)
+    old_type, new_type = spec.ticket_type(ticket.ticket_type), spec.ticket_type(type_key)
     assert old_type is not None, "a published event keeps its categories"
     assert new_type is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
@@ -295,7 +296,7 @@ def _apply_move(
         keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(
             ticket, moved, type_as_sold(event.event, old_type, charged_rates(registration, ticket)), new_type
         )
-        moved.invoiced_as = (ticket.invoiced_as or ticket.category) if keeps_invoice else UNSET
+        moved.invoiced_as = (ticket.invoiced_as or ticket.ticket_type) if keeps_invoice else UNSET
     if new_type is not old_type and ticket.addon is not UNSET:
         moved.code = (
             access_code.hash if access_code is not None and access_code.applies_to((type_key,)) else UNSET
@@ -340,25 +341,28 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     if context.by_registrant and (refusal := _companion_refusal(context, registration, body)):
         return refusal
     event = context.event_state
-    ticket_type = event.event.spec.ticket_type(body.category)
+    ticket_type = event.event.spec.ticket_type(body.ticket_type)
     if ticket_type is None or ticket_type.addon_to is not None:
-        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
-    if refusal := ticket_type_refusal(context, body.category, None):
+        return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no ticket {body.ticket_type!r}")
+    if refusal := ticket_type_refusal(context, body.ticket_type, None):
         return refusal
-    if len(registration.tickets_and_donations()) + ticket_type.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
-        return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
+    if (
+        len(registration.tickets_and_donations()) + ticket_type.item_count
+        > limits.TICKETS_PER_REGISTRATION_MAX
+    ):
+        return refused(Refusal.TICKETS_PER_PERSON, f"it has {limits.TICKETS_PER_REGISTRATION_MAX} tickets")
     slot = chosen_slot(
         context,
-        body.category,
+        body.ticket_type,
         body.slot or _slot_of_other_tickets(event.event, registration, ticket_type),
-        ticket_type.seat_count,
+        ticket_type.item_count,
     )
     if isinstance(slot, StepResult):
         return slot
-    needed_seats = event.need_of((ticket_kind_key(body.category, slot),) * ticket_type.seat_count)
+    needed_seats = event.need_of((ticket_kind_key(body.ticket_type, slot),) * ticket_type.item_count)
     if registration.status in SEATED and not can_extend(event, registration, needed_seats):
-        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    ticket = Ticket(event.next_seat, body.category, ticket_type.price_minor, ticket_type.currency)
+        return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
+    ticket = Ticket(event.next_ticket_number, body.ticket_type, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET
     after = next_version(context, registration)
     if after.donor_invitation is not UNSET and context.by_registrant and ticket_type.admits:
@@ -384,17 +388,21 @@ def party_size(registration: Registration) -> int:
 
 
 def _party(registration: Registration) -> list[Ticket]:
-    return [item for item in registration.seats if item.addon is UNSET and (item.active or item.passed_on)]
+    return [item for item in registration.items if item.addon is UNSET and (item.active or item.passed_on)]
 
 
 def _companion_refusal(context: Context, registration: Registration, body: AddTicket) -> StepResult | None:
     """Refuse unless the contact's invitation and the sale allow them to add a ticket for a companion."""
     allowance = body.allowance
-    if allowance is UNSET or allowance.person != registration.person or context.envelope.seat is not None:
+    if (
+        allowance is UNSET
+        or allowance.person != registration.person
+        or context.envelope.ticket_number is not None
+    ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
-    if refusal := closed_refusal(context) or ticket_type_refusal(context, body.category, None):
+    if refusal := closed_refusal(context) or ticket_type_refusal(context, body.ticket_type, None):
         return refusal
-    added = len(context.tickets_among([body.category])) * seat_count(context.event.spec, body.category)
+    added = len(context.tickets_among([body.ticket_type])) * item_count(context.event.spec, body.ticket_type)
     if context.count_tickets(_party(registration)) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
     return person_limit_refusal(
@@ -404,7 +412,7 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
 
 def _slot_of_other_tickets(event: Event, registration: Registration, ticket_type: TicketType) -> str | None:
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.tickets())
-    return next((slot.key for slot in slots if slot and ticket_type.key in slot.row.categories), None)
+    return next((slot.key for slot in slots if slot and ticket_type.key in slot.row.ticket_types), None)
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
@@ -425,19 +433,19 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     if body.difference is DataDifference.NONE:
         return accepted()
     reason = PRIVATE_CHANGE if body.difference is DataDifference.PRIVATE else None
-    number = context.envelope.seat
+    number = context.envelope.ticket_number
     if number is None:  # the request is for the whole registration
-        after = next_version(context, registration, box=body.box)
+        after = next_version(context, registration, payload=body.payload)
         return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))
-    ticket = next(ticket for ticket in registration.seats if ticket.number == number)
-    # `box` holds the encrypted names and answers. `holder` exceeds 1 once the ticket's code was replaced.
-    changed = replace(ticket, box=body.box)
-    if ticket.box is None:
+    ticket = next(ticket for ticket in registration.items if ticket.number == number)
+    # `holder` exceeds 1 once the ticket's code was replaced.
+    changed = replace(ticket, payload=body.payload)
+    if ticket.payload is None:
         changed.person, reason = body.person, TICKET_CLAIMED
         if ticket.holder > 1:
             changed.claimed = True  # otherwise the replaced code would look like a transfer
     elif ticket.person is not UNSET and ticket.person != body.person:
         changed = replace(with_new_code(context, changed), person=body.person)
         reason = TICKET_CLAIMED
-    after = next_version(context, registration, seats=tickets_with(registration, changed))
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number, reason=reason))
+    after = next_version(context, registration, items=tickets_with(registration, changed))
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, ticket_number=number, reason=reason))

@@ -7,8 +7,6 @@ then has two `Visits` records, one per list, while `checked_in_ms` keeps the tim
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET
 
 from veltrix.domain.commands import CheckIn
@@ -21,6 +19,7 @@ from veltrix.domain.rules.events import spec_covering_slots
 from veltrix.domain.rules.lookup import next_version, tickets_with
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import allowed_check_ins, ticket_schedule
+from veltrix.domain.values import replace
 
 
 def check_in(context: Context, body: CheckIn) -> StepResult:
@@ -34,7 +33,7 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
     registration, ticket = scanned
     # A scanner that was offline reports the time of the scan, which must not lie in the future.
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
-    fact_kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
+    fact_kind = FactKind.TICKET_CHECK_IN_UNDONE if body.undo else FactKind.TICKET_CHECKED_IN
     # Rescheduling an event can make used tickets valid again. Scans before that time no longer count.
     revalidated_ms = context.event.moves.revalidated_ms
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
@@ -86,8 +85,8 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
 def _record_scan(
     context: Context, kind: FactKind, registration: Registration, ticket: Ticket, body: CheckIn
 ) -> StepResult:
-    after = next_version(context, registration, seats=tickets_with(registration, ticket))
-    fact = context.fact(kind, after, seat=ticket.number)
+    after = next_version(context, registration, items=tickets_with(registration, ticket))
+    fact = context.fact(kind, after, ticket_number=ticket.number)
     fact.scan_id = body.scan_id
     return accepted(fact)
 
@@ -104,27 +103,25 @@ def _why_not_on_list(context: Context, registration: Registration, ticket: Ticke
 
 
 def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
-    """Return the confirmed ticket with the scanned number (`body.seat`) and its registration, or a
-    refusal.
-    """
+    """Return the confirmed ticket with the scanned number and its registration, or a refusal."""
     event = context.event_state
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
-    registration_id = event.seat_owners.get(body.seat)
+    registration_id = event.ticket_owners.get(body.ticket_number)
     registration = event.registrations.get(registration_id) if registration_id else None
-    tickets = () if registration is None else registration.seats
-    ticket = next((ticket for ticket in tickets if ticket.number == body.seat), None)
+    tickets = () if registration is None else registration.items
+    ticket = next((ticket for ticket in tickets if ticket.number == body.ticket_number), None)
     if ticket is not None and ticket.passed_on is not UNSET:
         return refused(Refusal.TICKET_REPLACED, "the ticket was passed on, and its new holder has another")
     if ticket is not None and ticket.addon is not UNSET:
-        return refused(Refusal.UNKNOWN_SEAT, f"seat {body.seat} is an add-on; scan the ticket")
+        return refused(Refusal.UNKNOWN_TICKET, f"seat {body.ticket_number} is an add-on; scan the ticket")
     if registration is None or ticket is None or not ticket.active or ticket.donation:
-        return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
+        return refused(Refusal.UNKNOWN_TICKET, f"there is no active seat {body.ticket_number}")
     # `holder` is a counter in the QR code. A transfer raises it, which invalidates the old code.
     if ticket.holder != body.holder:
         return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
     if registration.is_test_mode:
-        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the ticket")
+        return refused(Refusal.TEST_MODE_TICKET, "no money was paid for the ticket")
     if registration.status is not RegistrationStatus.CONFIRMED:
         return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")
     return registration, ticket

@@ -7,8 +7,6 @@ payment page.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
@@ -23,6 +21,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_registration, next_version, payment_of
 from veltrix.domain.rules.test_mode import payment_mode_refusal
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
@@ -46,9 +45,9 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")
     if terms is None or terms.online is None:
         return refused(Refusal.PAYMENT_REFUSED, "online payment is not offered")
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not pay for the registration")
-    if refusal := payment_mode_refusal(registration, practice=body.practice is True):
+    if refusal := payment_mode_refusal(registration, test_mode=body.test_mode is True):
         return refusal
     if payment.opened is not UNSET:
         if payment.opened.id != body.payment:

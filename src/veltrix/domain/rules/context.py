@@ -90,13 +90,13 @@ class Context:
         kind: FactKind,
         registration: Registration,
         *,
-        seat: int | None = None,
+        ticket_number: int | None = None,
         reason: str | None = None,
     ) -> Fact:
         """A fact about a registration of this event."""
         event = self.event
         # Positional arguments are faster. The None values are `event_after`, `person` and `previous`.
-        return Fact(kind, event.id, event.organizer, registration, None, seat, None, None, reason)
+        return Fact(kind, event.id, event.organizer, registration, None, ticket_number, None, None, reason)
 
     def event_fact(self, kind: FactKind, after: Event, *, reason: str | None = None) -> Fact:
         """A fact about the event itself."""

@@ -6,13 +6,12 @@ deadline, and `hold_deadline_ms` is then the earliest of those. A hold can outla
 - It continues as overdue if the money is probably there, for example if €95 of €100 have arrived.
 - A bank transfer may get one grace period, because its arrival is unknown until a statement is imported.
 
-The functions modify `after`, the registration's next version, whose `seats` are its tickets and add-ons.
+The functions modify `after`, the registration's next version.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -29,6 +28,7 @@ from veltrix.domain.rules.lookup import payment_of, tickets_with
 from veltrix.domain.rules.settlement import total_without_held_addons_minor
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
@@ -45,7 +45,7 @@ def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -
             ticket
             if ticket.held_until_ms is None
             else addon_held_until(ticket, new_deadline_ms(ticket.held_until_ms))
-            for ticket in after.seats
+            for ticket in after.items
         )
     )
 
@@ -77,7 +77,7 @@ def limit_holds(event: EventState, after: Registration, tickets: list[Ticket], n
         until_ms = _usable_until_ms(event, after, tickets)
         if now_ms < until_ms < (after.hold_deadline_ms or 0):
             after.hold_deadline_ms = until_ms
-    for ticket in after.seats:
+    for ticket in after.items:
         if (
             ticket.held_until_ms
             and now_ms < (until_ms := _usable_until_ms(event, after, [ticket])) < ticket.held_until_ms
@@ -107,7 +107,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
     until_ms = grace_end_ms(spec, due_ms)
     # Newer rules end the grace period early if the tickets can no longer be used.
     if context.has(Fix.UNIFORM_SALE_CHECKS):
-        due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
+        due_addons = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
         due_tickets = (
             (context.tickets_of(after) or after.donations())
             if after.status is RegistrationStatus.HELD
@@ -125,7 +125,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
                 replace(ticket, addon=replace(ticket.addon, until_ms=until_ms, missed_ms=due_ms))
                 if ticket.addon and ticket.held_until_ms == due_ms and not ticket.overdue_since_ms
                 else ticket
-                for ticket in after.seats
+                for ticket in after.items
             )
         )
     elif not payment.missed_ms:
@@ -138,9 +138,9 @@ def forget_missed_deadlines(after: Registration) -> None:
     """Clear the missed deadlines of a hold whose buyer is given a new deadline."""
     if after.payment is not UNSET:
         after.payment = replace(after.payment, missed_ms=UNSET)
-    after.seats = tuple(
+    after.items = tuple(
         replace(ticket, addon=replace(ticket.addon, missed_ms=UNSET)) if ticket.addon else ticket
-        for ticket in after.seats
+        for ticket in after.items
     )
 
 
@@ -172,7 +172,7 @@ def _nearly_paid_addons(registration: Registration) -> set[int]:
     """
     spare_minor = registration.spendable_minor() - total_without_held_addons_minor(registration)
     numbers: set[int] = set()
-    for ticket in registration.seats:
+    for ticket in registration.items:
         if ticket.held_until_ms is not None and _is_nearly_paid(spare_minor, ticket.price_minor):
             numbers.add(ticket.number)
             spare_minor -= min(spare_minor, ticket.price_minor)

@@ -1,13 +1,11 @@
 """Rules for erasing personal data.
 
-The command log is immutable, so personal data is stored in encrypted payloads (`box`) and erased by
-destroying their keys. These rules only record the decision; the relay, which publishes recorded changes,
-destroys the keys. `person` is the keyed hash of an e-mail address.
+The command log is immutable, so personal data is stored in encrypted payloads and erased by destroying their
+keys. These rules only record the decision; the relay, which publishes recorded changes, destroys the keys.
+`person` is the keyed hash of an e-mail address.
 """
 
 from __future__ import annotations
-
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -20,6 +18,7 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version
+from veltrix.domain.values import replace
 
 
 def erase_person(context: Context, body: ErasePerson) -> StepResult:
@@ -60,26 +59,28 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
-    ticket_number = None if body.seat is UNSET else body.seat
-    # `body.order` selects a former holder, and `body.seat` a ticket. Otherwise the contact is meant.
+    ticket_number = None if body.ticket_number is UNSET else body.ticket_number
+    # `body.order` selects a former holder, and `body.ticket_number` a ticket. Otherwise the contact is meant.
     if body.order is not UNSET:
         former_holders = registration.former_holders or ()
         after.former_holders = (
             tuple(
-                replace(former, box=body.box) if former.order == body.order else former
+                replace(former, payload=body.payload) if former.order == body.order else former
                 for former in former_holders
             )
             or UNSET
         )
     elif ticket_number is None:
-        after.box = body.box
+        after.payload = body.payload
     else:
-        after.seats = tuple(
-            replace(ticket, box=body.box) if ticket.number == ticket_number else ticket
-            for ticket in registration.seats
+        after.items = tuple(
+            replace(ticket, payload=body.payload) if ticket.number == ticket_number else ticket
+            for ticket in registration.items
         )
     reason = CONSENT_WITHDRAWN if body.withdraws_consent else ERASURE
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=ticket_number, reason=reason))
+    return accepted(
+        context.fact(FactKind.REGISTRATION_CHANGED, after, ticket_number=ticket_number, reason=reason)
+    )
 
 
 def attribute_key(context: Context, body: AttributeKey) -> StepResult:
@@ -89,8 +90,8 @@ def attribute_key(context: Context, body: AttributeKey) -> StepResult:
     """
     registration = context.event_state.registrations.get(body.registration)
     # `body.whole` means that the key protects only this person's data, so it may still be in use.
-    boxes = () if registration is None or body.whole else registration.boxes()
-    if registration is not None and any(box.key_id == body.key_id for box in boxes):
+    payloads = () if registration is None or body.whole else registration.payloads()
+    if registration is not None and any(payload.key_id == body.key_id for payload in payloads):
         detail = f"registration {registration.id} is sealed under this key"
         return refused(Refusal.VERSION_CONFLICT, detail)
     return accepted()

@@ -7,7 +7,6 @@ old command logs replay unchanged.
 
 from __future__ import annotations
 
-from dataclasses import fields, replace
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
@@ -75,6 +74,7 @@ from veltrix.domain.validation.event import (
     check_spec,
 )
 from veltrix.domain.validation.recorded_faults import recorded
+from veltrix.domain.values import fields_of, replace
 
 _DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
 
@@ -116,7 +116,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         # A new offer of full refunds has no cutoff yet. It covers everybody who has registered by now.
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
     spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
-    if context.has(Fix.WITHDRAWN_CATEGORIES):
+    if context.has(Fix.WITHDRAWN_TICKET_TYPES):
         spec = _with_withdrawals(context, spec)
     changed_fields = _changed_fields(event.spec, spec)
     revives_ended_event = body.rescheduling and (_has_just_ended(context) or _is_ended_pass_sale(context))
@@ -220,9 +220,10 @@ def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
 
 def _with_withdrawals(context: Context, spec: EventSpec) -> EventSpec:
     ticket_types = (
-        replace(ticket_type, withdrawn=_is_withdrawn(context, ticket_type)) for ticket_type in spec.categories
+        replace(ticket_type, withdrawn=_is_withdrawn(context, ticket_type))
+        for ticket_type in spec.ticket_types
     )
-    return replace(spec, categories=tuple(ticket_types))
+    return replace(spec, ticket_types=tuple(ticket_types))
 
 
 def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
@@ -336,7 +337,9 @@ def change_faults(context: Context, spec: EventSpec, *, may_add_pools: bool) -> 
 
 def _max_pools_per_ticket_type(context: Context) -> int:
     return (
-        limits.POOLS_PER_CATEGORY_MAX if context.has(Fix.DAY_TICKETS) else limits.POOLS_PER_CATEGORY_BASE_MAX
+        limits.POOLS_PER_TICKET_TYPE_MAX
+        if context.has(Fix.DAY_TICKETS)
+        else limits.POOLS_PER_TICKET_TYPE_BASE_MAX
     )
 
 
@@ -533,7 +536,7 @@ def _cancelled_day(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
 
 def has_registrations(context: Context) -> bool:
     """Return whether any ticket number has been issued. Numbers start at 1, and restores skip some."""
-    return context.event_state.next_seat > 1 + context.event_state.counters.seats_skipped
+    return context.event_state.next_ticket_number > 1 + context.event_state.counters.tickets_skipped
 
 
 def has_passed(event: Event, now_ms: int) -> bool:
@@ -550,13 +553,13 @@ def finished_refusal(event: Event) -> StepResult | None:
 
 
 def _changed_fields(before: EventSpec, after: EventSpec) -> str:
-    """The names of the changed fields, so that consumers need no history to know what changed.
+    """The stored names of the changed fields, so that consumers need no history to know what changed.
 
     Values are compared as text, because the order of a question's choices matters.
     """
     changed = [
-        field.name
-        for field in fields(after)
+        field.stored_name
+        for field in fields_of(EventSpec)
         if repr(getattr(before, field.name)) != repr(getattr(after, field.name))
     ]
     if before.draw and after.draw and before.draw.closes_ms != after.draw.closes_ms:

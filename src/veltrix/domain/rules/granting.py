@@ -5,15 +5,13 @@ Suppose that Ada waits with a Friday ticket and a Sunday ticket, and seats becom
 ticket has "lapsed": its days or time slot are over or cancelled. That ticket is cancelled without a fee, and
 she gets a seat for Sunday.
 
-The functions modify `after`, the order's next version, whose `seats` are its tickets and add-ons. A `Fact`
-records the change.
+The functions modify `after`, the order's next version. A `Fact` records the change.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -36,6 +34,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason, tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
 
 
@@ -57,14 +56,14 @@ def readmit(
             # Lower the prices for days that were cancelled and refunded while the order was inactive.
             apply_missed_reductions(spec, after)
         if not _keep_usable_tickets(event, after, context.tickets_of(after), context.now_ms, channel):
-            return refused(Refusal.CATEGORY_NOT_ON_SALE, "its days or slots are over or cancelled")
+            return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "its days or slots are over or cancelled")
     elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
         # Earlier versions refuse the whole order instead of dropping tickets.
         closed_slot_keys = closed_slots(spec, after)
         if tickets_on_cancelled_days(spec, after) or any(
             ticket.slot in closed_slot_keys for ticket in after.tickets()
         ):
-            return refused(Refusal.CATEGORY_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
+            return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
         apply_missed_reductions(spec, after)
     if before.status in ACTIVE:
         return None
@@ -95,7 +94,7 @@ def _keep_usable_tickets(
             if event.lapses.ticket_until_ms(after, ticket, channel) <= now_ms
         ]
         if tickets and all(ticket.number in lapsed for ticket in tickets):
-            lapsed = [item.number for item in after.seats]
+            lapsed = [item.number for item in after.items]
         _cancel_without_fee(after, lapsed)
         if after.status is RegistrationStatus.CANCELLED:
             return False
@@ -116,9 +115,9 @@ def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
     if all(ticket.number in numbers for ticket in after.tickets_and_donations()):
         after.status = RegistrationStatus.CANCELLED
     else:
-        after.seats = tuple(
+        after.items = tuple(
             replace(ticket, active=False) if ticket.number in cancelled_prices else ticket
-            for ticket in after.seats
+            for ticket in after.items
         )
 
 
@@ -163,13 +162,13 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int, most: i
     fact = Fact(FactKind.REGISTRATION_CANCELLED, order.event, event.event.organizer, after)
     if any(ticket.number not in lapsed_numbers for ticket in order.tickets()):
         first = min(lapsed_numbers)
-        fact.kind, fact.seat = FactKind.REGISTRATION_SEAT_CANCELLED, first
+        fact.kind, fact.ticket_number = FactKind.REGISTRATION_TICKET_CANCELLED, first
         reasons = {number: called_off_reason(spec, order, {number}) for number in sorted(lapsed_numbers)}
         alike = [order.item(number) for number, reason in reasons.items() if reason == reasons[first]]
         if further := [number for number in leading_numbers(alike) if number != first][: most - 1]:
             fact.together = (first, *further)
-        lapsed_numbers = {item.number for item in order.seats if fact.is_about(item)}
-    _cancel_without_fee(after, lapsed_numbers if fact.seat else order.item_numbers())
+        lapsed_numbers = {item.number for item in order.items if fact.is_about(item)}
+    _cancel_without_fee(after, lapsed_numbers if fact.ticket_number else order.item_numbers())
     fact.reason = called_off_reason(spec, order, lapsed_numbers) or LAPSED
     return fact
 
@@ -185,7 +184,7 @@ def seat_or_waitlist(context: Context, after: Registration, reason: str) -> Step
     """Treat a readmitted order like a new one: it gets seats that nobody waits for, or joins the waitlist."""
     event = context.event_state
     if not can_seat(event, event.need_of(after.ticket_kinds())):
-        after.seats = _with_next_price_steps(context, after)
+        after.items = _with_next_price_steps(context, after)
     if can_seat(event, event.need_of(after.ticket_kinds())):
         return accepted(_seat_party(context, after, reason))
     return waitlist_refusal(context, after.ticket_kinds()) or accepted(join_waitlist(context, after, reason))
@@ -196,7 +195,7 @@ def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
     event = context.event_state
     free_seats = event.free_seats()
     take_seats(free_seats, event.need_of(after.ticket_kinds()))
-    after.seats = tuple(redecide_addons(context, after.seats, free_seats))
+    after.items = tuple(redecide_addons(context, after.items, free_seats))
     give_seats(event, after, context.now_ms)
     is_held = after.status is RegistrationStatus.HELD
     fact_kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
@@ -205,7 +204,7 @@ def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
 
 def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
     after.status, after.arrival = RegistrationStatus.WAITLISTED, context.arrival
-    after.seats = tuple(redecide_addons(context, after.seats, free_seats=None))
+    after.items = tuple(redecide_addons(context, after.items, free_seats=None))
     return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
 
 
@@ -218,9 +217,14 @@ def _with_next_price_steps(context: Context, order: Registration) -> tuple[Ticke
     tickets = order.tickets_and_donations()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
     type_keys = ticket_types_across_steps(
-        spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code
+        spec,
+        [ticket.ticket_type for ticket in tickets],
+        context.now_ms,
+        context.event_state.free_seats(),
+        code,
     )
     moved_tickets = {
-        ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, type_keys, strict=True)
+        ticket.number: replace(ticket, ticket_type=key)
+        for ticket, key in zip(tickets, type_keys, strict=True)
     }
-    return tuple(moved_tickets.get(ticket.number, ticket) for ticket in order.seats)
+    return tuple(moved_tickets.get(ticket.number, ticket) for ticket in order.items)

@@ -1,15 +1,13 @@
 """Rules that confirm, extend, release, expire and correct holds, which reserve seats until a deadline.
 
-For example, Ada's registration is `HELD` until she pays, with one deadline for all its tickets (`seats`). If
-she later adds a dinner, the registration stays `CONFIRMED` and only that add-on is held. `hold_deadline_ms`
-is then the earliest deadline of her add-ons. No hold outlasts its event: `hold_end_ms` applies that cap.
+For example, Ada's registration is `HELD` until she pays, with one deadline for all its tickets. If she later
+adds a dinner, the registration stays `CONFIRMED` and only that add-on is held. `hold_deadline_ms` is then the
+earliest deadline of her add-ons. No hold outlasts its event: `hold_end_ms` applies that cap.
 
 Each rule returns a `StepResult`: a refusal, or the facts of the accepted command.
 """
 
 from __future__ import annotations
-
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -42,6 +40,7 @@ from veltrix.domain.rules.deadlines import (
 )
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 from veltrix.domain.rules.settlement import expired_addon, granted_addon
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_end_ms, hold_s, new_deadline_ms
 
 
@@ -64,12 +63,12 @@ def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
         return accepted() if was_confirmed else _not_held(registration)
     if context.by_registrant and _organizer_must_confirm(context, registration):
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
-    if context.envelope.seat is not None:  # sent through the link of a single ticket
+    if context.envelope.ticket_number is not None:  # sent through the link of a single ticket
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = next_version(context, registration, status=RegistrationStatus.CONFIRMED)
     after.external_ref = body.external_ref or registration.external_ref
     after.set_tickets(
-        tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
+        tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.items)
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
@@ -111,7 +110,7 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
     if (ttl_s := hold_s(context.event_state, after)) is None:  # nothing must be paid in advance
         after.status = RegistrationStatus.CONFIRMED
         # Recompute the deadline, which now depends only on held add-ons.
-        after.set_tickets(after.seats)
+        after.set_tickets(after.items)
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after, reason=MAILBOX_VERIFIED))
     until_ms = max(context.now_ms + ttl_s * 1000, registration.hold_deadline_ms or 0)
     forget_missed_deadlines(after)
@@ -156,7 +155,7 @@ def release_hold(context: Context, body: ReleaseHold) -> StepResult:
         return _end_grace(context, registration)
     if registration.status is not RegistrationStatus.HELD:
         return _not_held(registration)
-    if context.envelope.seat is not None:  # sent through the link of a single ticket
+    if context.envelope.ticket_number is not None:  # sent through the link of a single ticket
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
     return accepted(context.fact(FactKind.REGISTRATION_RELEASED, after))
@@ -168,7 +167,7 @@ def _end_grace(context: Context, registration: Registration) -> StepResult:
         after.status, after.hold_deadline_ms = RegistrationStatus.EXPIRED, None
         return accepted(context.fact(FactKind.REGISTRATION_EXPIRED, after))
     after.set_tickets(
-        tuple(expired_addon(ticket) if ticket.overdue_since_ms else ticket for ticket in after.seats)
+        tuple(expired_addon(ticket) if ticket.overdue_since_ms else ticket for ticket in after.items)
     )
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
 
@@ -233,7 +232,7 @@ def _expire_registration(context: Context, registration: Registration) -> Regist
 def _expire_addons(context: Context, registration: Registration) -> Registration:
     """Return the next version with each add-on past its deadline either expired or extended as overdue."""
     after = next_version(context, registration)
-    tickets = list(registration.seats)
+    tickets = list(registration.items)
     for index, ticket in enumerate(tickets):
         if (
             ticket.held_until_ms is None

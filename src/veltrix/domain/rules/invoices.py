@@ -15,7 +15,7 @@ along.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from zoneinfo import ZoneInfo
@@ -69,6 +69,7 @@ from veltrix.domain.rules.lookup import find_any_registration, next_version
 from veltrix.domain.rules.restores import invoice_range
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +96,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     registration = _find_for_buyer(context, body)
     if isinstance(registration, StepResult):
         return registration
-    if context.envelope.seat is not None:  # the request came through a single ticket's link
+    if context.envelope.ticket_number is not None:  # the request came through a single ticket's link
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
     if registration.has_sample_invoice:
         return _request_sample_invoice(context, registration, body)
@@ -118,7 +119,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         prefix=body.prefix,
         language=body.language,
         rules=context.state.rules_version,
-        recipient=body.box,
+        recipient=body.payload,
         other_charges=other_charges,
         due_ms=due_ms,
         omitted_tickets=omitted_tickets,
@@ -143,7 +144,7 @@ def _request_sample_invoice(context: Context, registration: Registration, body: 
     if registration.invoice_wish is not UNSET or not is_original_buyer:
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
     # `together` marks an invoice that also covers other registrations.
-    request = InvoiceWish(body.prefix, body.language, body.box, together=bool(body.others) or UNSET)
+    request = InvoiceWish(body.prefix, body.language, body.payload, together=bool(body.others) or UNSET)
     after = next_version(context, registration, invoice_wish=request)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
 
@@ -244,7 +245,7 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int, rules:
     lines, paid_minor, _ = charged_to(order, event.event, after, request.language)
     # A buyer who asked for a receipt gets it only once everything is paid.
     if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
-        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, rules, request.box))
+        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, rules, request.payload))
 
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
@@ -305,7 +306,7 @@ def _add_invoice(
         number=_next_number(event, after),
         prefix=draft.prefix,
         date=_local_date(spec, now_ms),
-        currency=after.seats[0].currency,
+        currency=after.items[0].currency,
         lines=lines,
         title=spec.title.best(draft.language),
         starts=starts,
@@ -315,7 +316,7 @@ def _add_invoice(
         paid_minor=paid_minor,
         due=UNSET if due_ms is None else _local_date(spec, due_ms),
         about=UNSET if credit_note is None else credit_note.about,  # the number of the replaced invoice
-        box=draft.recipient or _inherited_box(after, earlier_documents[-1]),
+        payload=draft.recipient or _inherited_payload(after, earlier_documents[-1]),
         version=after.version,
         others_paid_minor=other_charges.paid_minor or UNSET,
         partly=UNSET if credit_note is None else credit_note.partly,
@@ -344,7 +345,7 @@ def _add_credit_note(
         due=UNSET,
         cancels=True,
         about=invoice.name,
-        box=_inherited_box(after, invoice),
+        payload=_inherited_payload(after, invoice),
         received=UNSET,
         version=after.version,
         # Rules 10 split an invoice at a ticket transfer, and `received` marks the new holder's part.
@@ -366,7 +367,7 @@ def _number_range(event: EventState) -> str | UnsetType:
     return invoice_range(event.counters.restored_ms) if event.counters.restored_ms else UNSET
 
 
-def _inherited_box(after: Registration, previous: Invoice) -> EncryptedPayload | UnsetType:
+def _inherited_payload(after: Registration, previous: Invoice) -> EncryptedPayload | UnsetType:
     """Return the encrypted recipient for a document that succeeds `previous`.
 
     Return `UNSET` if `previous` is the registration's latest document, whose recipient applies implicitly.
@@ -409,12 +410,12 @@ def _with_service_days(
         (ticket_number, line.event): line.day
         for invoice in earlier_documents
         for line in invoice.lines
-        for ticket_number in line.seats
+        for ticket_number in line.ticket_numbers
     }
 
     def day_of(line: InvoiceLine, default: str) -> str:
         """Return the earlier date of a cancellation fee (`line.kept`), or else the default."""
-        ticket_number = line.seats[0]
+        ticket_number = line.ticket_numbers[0]
         # `line.event` is unset on the billing registration's own lines and on those of old invoices.
         return (
             line.kept

@@ -2,8 +2,6 @@
 
 The `find_*` functions return either the registration or a refusal (a `StepResult`). Registrants authenticate
 with a link that contains a holder version, a counter that each ticket transfer increments.
-`Registration.seats` holds the tickets, and `envelope.seat` is the ticket number of a single-ticket
-link.
 """
 
 from __future__ import annotations
@@ -42,8 +40,8 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
         return unknown_registration(registration_id)
     envelope = context.envelope
     holder = registration.holder
-    if envelope.seat is not None:  # the link of a single ticket
-        ticket = active_ticket(registration, envelope.seat)
+    if envelope.ticket_number is not None:  # the link of a single ticket
+        ticket = active_ticket(registration, envelope.ticket_number)
         holder = 0 if ticket is None else ticket.holder
     if (context.by_registrant or envelope.holder is not None) and envelope.holder != holder:
         return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
@@ -93,12 +91,12 @@ def not_active(registration: Registration) -> StepResult:
 
 
 def active_ticket(registration: Registration, number: int) -> Ticket | None:
-    return next((ticket for ticket in registration.seats if ticket.active and ticket.number == number), None)
+    return next((ticket for ticket in registration.items if ticket.active and ticket.number == number), None)
 
 
 def active_addons(registration: Registration, ticket_number: int) -> list[Ticket]:
     """The active add-ons of the ticket with this number."""
-    return [item for item in registration.seats if item.active and is_addon_to(item, ticket_number)]
+    return [item for item in registration.items if item.active and is_addon_to(item, ticket_number)]
 
 
 def is_addon_to(item: Ticket, ticket_number: int) -> bool:
@@ -107,13 +105,13 @@ def is_addon_to(item: Ticket, ticket_number: int) -> bool:
 
 def link_covers(context: Context, item: Ticket) -> bool:
     """Whether the sender may change the item. A ticket's link covers only that ticket and its add-ons."""
-    linked_number = context.envelope.seat
+    linked_number = context.envelope.ticket_number
     return linked_number is None or item.number == linked_number or is_addon_to(item, linked_number)
 
 
 def tickets_with(registration: Registration, changed: Ticket) -> tuple[Ticket, ...]:
     """Return the registration's tickets, with `changed` replacing the ticket of the same number."""
-    return tuple(changed if ticket.number == changed.number else ticket for ticket in registration.seats)
+    return tuple(changed if ticket.number == changed.number else ticket for ticket in registration.items)
 
 
 def payment_of(registration: Registration) -> Payment:
@@ -145,7 +143,7 @@ def further_facts(event: EventState, first: Fact, numbers: Sequence[int], now_ms
                 first.event,
                 first.organizer,
                 order,
-                seat=number,
+                ticket_number=number,
                 reason=first.reason,
                 together=first.together,
             )

@@ -1,4 +1,4 @@
-"""Rules for passes (`card` in stored data): tickets for several visits to the occurrences of a series.
+"""Rules for passes: tickets for several visits to the occurrences of a series.
 
 Visits are counted at the event that sold the pass, so that a single process decides who gets the last visit.
 A booking first deducts a visit here and then registers at the occurrence (`date` in the command). If the
@@ -6,8 +6,6 @@ occurrence is full, the visit is returned to the pass.
 """
 
 from __future__ import annotations
-
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -42,12 +40,13 @@ from veltrix.domain.rules.lookup import (
     next_version,
     not_active,
 )
+from veltrix.domain.values import replace
 
 
 def use_visit(context: Context, body: UsePass) -> StepResult:
     """Take a visit from a pass, if one is left and the pass is still valid when the occurrence starts.
 
-    The refusal `CARD_USED_UP` also covers unpaid and expired passes.
+    The refusal `PASS_USED_UP` also covers unpaid and expired passes.
     """
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
@@ -61,16 +60,16 @@ def use_visit(context: Context, body: UsePass) -> StepResult:
     if registration.status not in ACTIVE:
         return not_active(registration)
     if registration.is_test_mode:
-        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the card")
+        return refused(Refusal.TEST_MODE_TICKET, "no money was paid for the card")
     if registration.status is not RegistrationStatus.CONFIRMED:
         return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")
     if registration.payment_state() is PaymentState.DUE:  # it is paid at the door
-        return refused(Refusal.CARD_USED_UP, "the card is not paid yet")
+        return refused(Refusal.PASS_USED_UP, "the card is not paid yet")
     if not visits_left(spec, registration):
-        return refused(Refusal.CARD_USED_UP, "no visit is left")
+        return refused(Refusal.PASS_USED_UP, "no visit is left")
     until_ms = valid_until_ms(spec, registration)
     if max(context.now_ms, body.starts_ms) >= until_ms:
-        return refused(Refusal.CARD_USED_UP, f"the card is valid until {until_ms}")
+        return refused(Refusal.PASS_USED_UP, f"the card is valid until {until_ms}")
     uses = (*state.uses, PassUse(body.visit, body.date, body.starts_ms))
     return _change_pass(context, registration, replace(state, uses=uses), VISIT_USED)
 
@@ -99,8 +98,8 @@ def correct_pass(context: Context, body: CorrectPass) -> StepResult:
         return registration
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
-    if not pass_terms_of(context.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
-        return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
+    if not pass_terms_of(context.event.spec, registration) or abs(body.more) > limits.PASS_VISITS_MAX:
+        return refused(Refusal.UNKNOWN_TICKET_TYPE, "it has no card, or not so many visits")
     state = pass_state(registration)
     corrected = replace(state, more=body.more, until_ms=UNSET if body.until_ms is None else body.until_ms)
     return (
@@ -118,8 +117,9 @@ def withdraw(context: Context, body: Withdraw) -> StepResult:
     if registration.status not in ACTIVE:
         return not_active(registration)
     spec = context.event.spec
-    # `envelope.seat` is set if the command came through one attendee's ticket link, not from the buyer.
-    if context.envelope.seat is not None or not may_withdraw(spec, registration, context.now_ms):
+    # `envelope.ticket_number` is set if the command came through one attendee's ticket link, not from the
+    # buyer.
+    if context.envelope.ticket_number is not None or not may_withdraw(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
     if body.by_giver and not giver_may_withdraw(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the holder of the gift has booked a visit")
@@ -130,8 +130,8 @@ def withdraw(context: Context, body: Withdraw) -> StepResult:
 
 
 def _change_pass(context: Context, registration: Registration, state: Pass, reason: str) -> StepResult:
-    after = next_version(context, registration, card=state)
+    after = next_version(context, registration, pass_state=state)
     # The fee (`kept_minor`) of a withdrawn pass is the price of its used visits, so recompute it.
-    if after.status is RegistrationStatus.CANCELLED and any(ticket.kept_minor for ticket in after.seats):
-        after.seats = with_used_visits_charged(context.event.spec, after)
+    if after.status is RegistrationStatus.CANCELLED and any(ticket.kept_minor for ticket in after.items):
+        after.items = with_used_visits_charged(context.event.spec, after)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))

@@ -12,12 +12,10 @@ and `settle` allocates them to the tickets.
 from __future__ import annotations
 
 from collections.abc import Container
-from dataclasses import replace
 from functools import partial
 from itertools import chain
 
 from msgspec import UNSET
-from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource, ReceivedPayment
@@ -53,22 +51,25 @@ from veltrix.domain.rules.transferred_payments import (
     split_payment,
 )
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 
 
 def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record an incoming payment, and confirm the tickets that it pays for.
 
     Any excess over the amount due first pays for tickets that were transferred from this registration. The
-    remainder is owed back to the payer. A payment that is not simulated (`practice`) turns a test-mode
-    registration into a real one.
+    remainder is owed back to the payer. A payment that is not simulated turns a test-mode registration into a
+    real one.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration, payment=payment_of(registration))
-    if after.is_test_mode and body.amount_minor and not body.practice:
+    if after.is_test_mode and body.amount_minor and not body.test_mode:
         drop_test_mode_money(context, after)
-    if refusal := payment_mode_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
+    if refusal := payment_mode_refusal(after, test_mode=body.test_mode is True) or _limit_refusal(
+        after, body
+    ):
         return refusal
     received = _build_payment(context, body, after)
     # An online payment is not forwarded to tickets that its checkout did not include.
@@ -82,7 +83,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     after.payment = _without_question(payment_of(after), body.question or "")
     if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
         after.payment = replace(after.payment, opened=UNSET)
-    own_share = replace_fields(received, arrived_minor=body.amount_minor - forwarded_minor)
+    own_share = replace(received, arrived_minor=body.amount_minor - forwarded_minor)
     fact_kind, reason = _credit(context, body, after, own_share, body.person)
     # Two cases have a reason of their own: a single mail announces the payment for several dates of a series
     # (`moved`), or the whole amount is forwarded.
@@ -90,7 +91,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         body.moved or forwarded_minor == body.amount_minor > 0
     ):
         reason = DATE_CHANGED if body.moved else PAID_AFTER_TRANSFER
-    remainder = replace_fields(received, arrived_minor=forwarded_minor)
+    remainder = replace(received, arrived_minor=forwarded_minor)
     next_step = partial(_forward, context, body, remainder, excluded_numbers) if forwarded_minor else None
     return tag_with_device(
         body.device, StepResult([context.fact(fact_kind, after, reason=reason)], then=next_step)
@@ -100,7 +101,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
 def _limit_refusal(registration: Registration, body: RecordPayment) -> StepResult | None:
     """Refuse a payment that raises the total above the highest possible price, or is one payment too many."""
     paid_minor = payment_of(registration).paid_minor
-    if paid_minor + body.amount_minor > limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX:
+    if paid_minor + body.amount_minor > limits.PRICE_MAX_MINOR * limits.TICKETS_PER_REGISTRATION_MAX:
         return refused(Refusal.PAYMENT_REFUSED, f"{paid_minor} is paid; {body.amount_minor} is not")
     account = registration.account
     if body.amount_minor and account is not UNSET and len(account.payments) >= limits.PAYMENTS_MAX:
@@ -161,8 +162,8 @@ def _credit(
     if body.test:
         books.test_payments += (share.id,)
     after.account = books.account()
-    if body.practice is True:
-        after.payment = replace(payment_of(after), practice=True)
+    if body.test_mode is True:
+        after.payment = replace(payment_of(after), test_mode=True)
     settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
     if context.event.status is not EventStatus.CANCELLED:
         # The organizer's waiver of the unpaid rest does not extend to transferred tickets.
@@ -173,7 +174,7 @@ def _credit(
     # cancelled, so the cancellation fee must be decided again.
     is_offline = share.arrived_minor and share.source is not MoneySource.PROVIDER
     if is_offline and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
-        after.seats = reopen_unpaid_fees(after)
+        after.items = reopen_unpaid_fees(after)
     settle(context.event, after)
     review_overdue_hold(context, after)
     return settlement
@@ -191,8 +192,8 @@ def _forward(
     recipients = payable_recipients(context, origin, excluded)
     shares = split_payment(context, remainder, recipients)
     recipient = next((candidate for candidate in recipients if candidate.id in shares), origin)
-    share = replace_fields(remainder, arrived_minor=shares.get(recipient.id, remainder.arrived_minor))
-    remainder = replace_fields(remainder, arrived_minor=remainder.arrived_minor - share.arrived_minor)
+    share = replace(remainder, arrived_minor=shares.get(recipient.id, remainder.arrived_minor))
+    remainder = replace(remainder, arrived_minor=remainder.arrived_minor - share.arrived_minor)
     after = next_version(context, recipient, payment=payment_of(recipient))
     kind, reason = _credit(context, body, after, share, recipient.person)
     next_step = partial(_forward, context, body, remainder, excluded) if remainder.arrived_minor else None
@@ -227,9 +228,7 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, detail)
     for part in parts:
         payment = books.payments[part.payment]
-        books.payments[payment.id] = replace_fields(
-            payment, arrived_minor=payment.arrived_minor - part.amount_minor
-        )
+        books.payments[payment.id] = replace(payment, arrived_minor=payment.arrived_minor - part.amount_minor)
     _forget_unused_payments(books)
     if body.accept_less and context.event.status is not EventStatus.CANCELLED:
         after.account = books.account()

@@ -87,7 +87,7 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
 
 def _free_donors_invitation(after: Registration) -> None:
     """Let an invitee who has returned all tickets, but not the donation, accept again."""
-    if after.is_donation and not any(item.passed_on for item in after.seats):
+    if after.is_donation and not any(item.passed_on for item in after.items):
         after.invitation, after.donor_invitation = UNSET, after.invitation
 
 

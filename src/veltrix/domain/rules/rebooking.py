@@ -8,14 +8,13 @@ occurrences, so a background job takes three steps:
 3. `join_occurrence` applies the handover to Friday's ticket, which is then paid.
 
 Earlier fees and refunds stay with Monday's registration. Each rule edits `after`, the registration's next
-version, whose `seats` are its tickets. Money is edited in `books`, a working copy of the registration's
-account, which `settle` reconciles with the tickets and stores.
+version. Money is edited in `books`, a working copy of the registration's account, which `settle` reconciles
+with the tickets and stores.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -33,6 +32,7 @@ from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_s, new_deadline_ms
 
 
@@ -48,22 +48,26 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
     # Donations that the command does not name stay with a cancelled date.
     may_stay = context.has(Fix.DONATION_IS_NO_FEE) and context.event.status is EventStatus.CANCELLED
-    staying = {item.number for item in registration.donations() if may_stay}.difference(body.seats)
-    if sorted((*body.seats, *staying)) != sorted(ticket.number for ticket in registration.active_tickets()):
+    staying = {item.number for item in registration.donations() if may_stay}.difference(body.ticket_numbers)
+    if sorted((*body.ticket_numbers, *staying)) != sorted(
+        ticket.number for ticket in registration.active_tickets()
+    ):
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event = context.event
     after = next_version(context, registration)
     # A `Fix` applies only from a certain rules version on, so that old logs replay unchanged.
     if context.has(Fix.REFUND_RELEASES_BUYER):
         _release_refunded_buyers(after)
-    hand_over_tickets(event, after, body.to, body.seats)
+    hand_over_tickets(event, after, body.to, body.ticket_numbers)
     if context.has(Fix.REBOOKING_KEEPS_TERMS):
         # A `rebooked` ticket still counts as a use of its access code at this occurrence.
-        after.seats = tuple(
-            replace(ticket, rebooked=True) if ticket.number in body.seats and not ticket.addon else ticket
-            for ticket in after.seats
+        after.items = tuple(
+            replace(ticket, rebooked=True)
+            if ticket.number in body.ticket_numbers and not ticket.addon
+            else ticket
+            for ticket in after.items
         )
     is_cancelled = after.status is RegistrationStatus.CANCELLED
     kind = FactKind.REGISTRATION_CANCELLED if is_cancelled else FactKind.REGISTRATION_PAYMENT_RECORDED
@@ -83,7 +87,7 @@ def _release_refunded_buyers(after: Registration) -> None:
         if refund.status in (RefundStatus.SENDING, RefundStatus.SENT):
             for part in refund.parts:
                 # `lapsed` has the prices that previous holders would owe again after a rebooking.
-                books.lapsed.pop(Claim(part.seat, part.order, Pot.PRICE), None)
+                books.lapsed.pop(Claim(part.ticket_number, part.order, Pot.PRICE), None)
     after.account = books.account()
 
 
@@ -91,7 +95,7 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
     """End the tickets with these numbers, and return their prices and money for the registration `to`."""
     settle(event, after)
     books = bookkeeper_of(after)
-    tickets = {ticket.number: ticket for ticket in after.seats}
+    tickets = {ticket.number: ticket for ticket in after.items}
     if event.status is EventStatus.CANCELLED:
         _recharge_tickets(event, after, books, numbers)
     else:
@@ -99,9 +103,9 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
     prices_minor = {number: tickets[number].price_minor for number in numbers}
     books.rebooked = books.hand_over(to, prices_minor, Buyer(books.order, after.id, after.holder))
     # `kept_minor` is the cancellation fee, and rebooking has none.
-    after.seats = tuple(
+    after.items = tuple(
         replace(ticket, kept_minor=0) if ticket.number in numbers and ticket.price_minor else ticket
-        for ticket in after.seats
+        for ticket in after.items
     )
     settle(event, after, books)
     return books.rebooked
@@ -113,11 +117,11 @@ def _recharge_tickets(event: Event, after: Registration, books: Bookkeeper, numb
     The tickets' money pays those prices again, unless its refund is already being sent. In the books, a
     `Claim` identifies a charge, a `Position` a part of a payment, and their `Pot` says what the money is for.
     """
-    for ticket in after.seats:
+    for ticket in after.items:
         if ticket.number not in numbers or not ticket.has_place or after.status not in SEATED:
             continue
-        ticket_type = event.spec.ticket_type(ticket.category)
-        books.rates.setdefault(ticket.number, (ticket.category, rates_of(ticket_type)))
+        ticket_type = event.spec.ticket_type(ticket.ticket_type)
+        books.rates.setdefault(ticket.number, (ticket.ticket_type, rates_of(ticket_type)))
         if ticket.kept_minor is not UNSET:  # a cancellation fee was decided, even if it is zero
             _undo_refund_decision(books, ticket)
         charged_minor = sum(books.charges[claim] for claim in _price_claims(books, ticket))
@@ -127,7 +131,7 @@ def _recharge_tickets(event: Event, after: Registration, books: Bookkeeper, numb
             late_payments = [
                 (position, amount_minor)
                 for position, amount_minor in books.funds.items()
-                if (position.seat, position.pot) == (0, Pot.OWED)
+                if (position.ticket_number, position.pot) == (0, Pot.OWED)
                 and books.payments[position.payment].payer in (books.order, claim.order)
             ]
             for position, part_minor in take_in_order(
@@ -139,7 +143,9 @@ def _recharge_tickets(event: Event, after: Registration, books: Bookkeeper, numb
 
 
 def _price_claims(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
-    return [claim for claim in books.charges if (claim.seat, claim.pot) == (ticket.number, Pot.PRICE)]
+    return [
+        claim for claim in books.charges if (claim.ticket_number, claim.pot) == (ticket.number, Pot.PRICE)
+    ]
 
 
 def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
@@ -151,7 +157,7 @@ def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
     uncovered_minor = ticket.price_minor
     fee_left_minor = ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
-        if position.seat == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
+        if position.ticket_number == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
             part_minor = min(
                 amount_minor, uncovered_minor, fee_left_minor if position.pot is Pot.FEE else uncovered_minor
             )
@@ -173,14 +179,14 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
         return registration
     handover = body.handover
     if not _is_consistent(body, registration):
-        return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
+        return refused(Refusal.UNKNOWN_TICKET, "the handover is not for these seats")
     event = context.event
     after = next_version(context, registration)
-    after.seats = tuple(_joined_ticket(ticket, body) for ticket in after.seats)
-    own_terms = dict(zip(body.seats, body.ticket_terms or (), strict=False))
-    after.seats = tuple(replace(item, terms=own_terms.get(item.number) or item.terms) for item in after.seats)
+    after.items = tuple(_joined_ticket(ticket, body) for ticket in after.items)
+    own_terms = dict(zip(body.ticket_numbers, body.ticket_terms or (), strict=False))
+    after.items = tuple(replace(item, terms=own_terms.get(item.number) or item.terms) for item in after.items)
     books = bookkeeper_of(after)
-    books.take_over(handover, body.seats)
+    books.take_over(handover, body.ticket_numbers)
     books.test_payments += body.test_payments or ()
     after.account = books.account()
     if handover.funds:
@@ -197,7 +203,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     elif is_held and (body.confirm or hold_s(context.event_state, after) is None):
         kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
         after.set_tickets(
-            tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
+            tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.items)
         )
     elif is_held and body.shared_deadline_ms:
         kind = FactKind.REGISTRATION_HELD
@@ -216,9 +222,9 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
 
 def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
     """Give a new ticket the price, payment arrangement and discount of the old ticket that it replaces."""
-    if ticket.number not in body.seats:
+    if ticket.number not in body.ticket_numbers:
         return ticket
-    index = body.seats.index(ticket.number)
+    index = body.ticket_numbers.index(ticket.number)
     ticket = replace(ticket, price_minor=body.handover.prices_minor[index])
     if body.arranged and index < len(body.arranged):
         ticket.arranged = body.arranged[index] or ticket.arranged
@@ -233,18 +239,26 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
 
 
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
-    """Return whether the handover matches this registration. Its `seat` fields index the tickets from 1."""
+    """Return whether the handover matches this registration. Its `ticket_number` fields index the tickets
+    from 1.
+    """
     handover = body.handover
-    ticket_count = len(body.seats)
+    ticket_count = len(body.ticket_numbers)
     payment_ids = {payment.id for payment in handover.payments}
     return (
         handover.to == registration.id
         and bool(handover.buyers)
         and ticket_count
         == len(handover.prices_minor)
-        == len(set(body.seats))
-        == len(body.discounts or body.seats)
-        and set(body.seats) <= {ticket.number for ticket in registration.seats}
-        and all(1 <= charge.seat <= ticket_count and charge.amount_minor > 0 for charge in handover.charges)
-        and all(1 <= funds.seat <= ticket_count and funds.payment in payment_ids for funds in handover.funds)
+        == len(set(body.ticket_numbers))
+        == len(body.discounts or body.ticket_numbers)
+        and set(body.ticket_numbers) <= {ticket.number for ticket in registration.items}
+        and all(
+            1 <= charge.ticket_number <= ticket_count and charge.amount_minor > 0
+            for charge in handover.charges
+        )
+        and all(
+            1 <= funds.ticket_number <= ticket_count and funds.payment in payment_ids
+            for funds in handover.funds
+        )
     )

@@ -8,20 +8,18 @@ Every cent that a registration has received is in a `Pot`, which says what the m
 4. `begin_refund` moves the owed money to `SENDING`, before a provider or bank is asked to send it.
 5. `end_refund` removes that money. If the refund fails, even later, the money is `OWED` again.
 
-The rules modify `after`, the registration's next version, whose `seats` are its tickets. `books` is a working
-copy of its account: `books.funds` has an amount for each `Position`, that is, each payment, pot and ticket
-number (`seat`). `settle` recomputes the account from the tickets' prices and fees.
+The rules modify `after`, the registration's next version. `books` is a working copy of its account:
+`books.funds` has an amount for each `Position`, that is, each payment, pot and ticket number. `settle`
+recomputes the account from the tickets' prices and fees.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 from functools import partial
 
 from msgspec import UNSET
-from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Dispute, Funds, MoneySource, Pot, Refund, RefundStatus
@@ -80,6 +78,7 @@ from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, 
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons, waive_shortfall
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 
 
 def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
@@ -108,13 +107,13 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
     # Older versions of the rules refund a cancelled event only in full.
     if is_event_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
-    tickets_before = after.seats
+    tickets_before = after.items
     paid_before = _paid_prices(after)
     apply_decision(event, after, body, context.state.rules_version)
     if is_event_cancelled and body.percent and (refunded_by_ticket := paid_before - _paid_prices(after)):
         _retain_rest_of_prices(context, after, refunded_by_ticket)
         settle(event, after)
-    elif after.seats == tickets_before:
+    elif after.items == tickets_before:
         return accepted()
     return accepted(
         context.fact(FactKind.REGISTRATION_CHANGED, after, reason=_decision_reason(event, body, after))
@@ -176,7 +175,7 @@ def refund_day(context: Context, body: RefundDay) -> StepResult:
     after = next_version(context, registration)
     settle(event, after)
     owed_before_minor = _owed_online_minor(after)
-    after.seats = tuple(apply_reduction(ticket, reductions) for ticket in after.seats)
+    after.items = tuple(apply_reduction(ticket, reductions) for ticket in after.items)
     settle(event, after)
     grant_paid_addons(context, after)
     settle(event, after)
@@ -272,7 +271,7 @@ def end_refund(context: Context, body: EndRefund) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, f"refund {body.refund} is {refund.status}")
     del books.refunds[refund.id]
     if body.status is not RefundStatus.CANCELLED:
-        books.refunds[refund.id] = replace_fields(refund, status=body.status, at_ms=context.now_ms)
+        books.refunds[refund.id] = replace(refund, status=body.status, at_ms=context.now_ms)
     # `refund.status` is still the old status, and each part names the pot that it was taken from. Money
     # that was not sent becomes owed, except that cancelling a refund leaves undecided money undecided.
     for part in refund.parts:
@@ -329,17 +328,17 @@ def _match_failed_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Ref
         take_in_order(body.amount_minor, enumerate(part.amount_minor for part in recorded.parts))
     )
     remaining_parts = tuple(
-        replace_fields(part, amount_minor=part.amount_minor - failed_amounts.get(index, 0))
+        replace(part, amount_minor=part.amount_minor - failed_amounts.get(index, 0))
         for index, part in enumerate(recorded.parts)
         if part.amount_minor > failed_amounts.get(index, 0)
     )
     del books.refunds[recorded.id]
     if remaining_parts:
-        books.refunds[recorded.id] = replace_fields(recorded, parts=remaining_parts)
+        books.refunds[recorded.id] = replace(recorded, parts=remaining_parts)
     parts = tuple(
-        replace_fields(recorded.parts[index], amount_minor=minor) for index, minor in failed_amounts.items()
+        replace(recorded.parts[index], amount_minor=minor) for index, minor in failed_amounts.items()
     )
-    books.refunds[new_id] = replace_fields(recorded, id=new_id, parts=parts)
+    books.refunds[new_id] = replace(recorded, id=new_id, parts=parts)
     return books.refunds[new_id]
 
 
@@ -359,8 +358,8 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
         if body.reference and payment.reference == body.reference
     ]
     positions = books.refundable(referenced_payments)
-    if body.only_seats is not UNSET:
-        positions = refundable_at_door(after, positions, body.only_seats, context.state.rules_version)
+    if body.only_tickets is not UNSET:
+        positions = refundable_at_door(after, positions, body.only_tickets, context.state.rules_version)
     if body.payments or body.source is MoneySource.PROVIDER:
         positions = [
             position for position in positions if position.payment in (body.payments or referenced_payments)
@@ -398,9 +397,9 @@ def refundable_at_door(
     return [
         position
         for position in positions
-        if position.seat in numbers
+        if position.ticket_number in numbers
         and (position.pot is not Pot.FEE or rules < Fix.DOOR_KEEPS_FEES.since)
-        and (position.pot is Pot.OWED or position.seat not in used)
+        and (position.pot is Pot.OWED or position.ticket_number not in used)
     ]
 
 
@@ -425,10 +424,14 @@ def record_dispute(context: Context, body: RecordDispute) -> StepResult:
     offset_parts = previous_dispute.parts
     # The offset has decreased: restore all of the earlier offset, and withdraw the new amount below.
     if body.offset_minor < previous_dispute.offset_minor:
-        charged_numbers = {ticket.number for ticket in after.seats if is_charged(after, ticket)}
+        charged_numbers = {ticket.number for ticket in after.items if is_charged(after, ticket)}
         for part in offset_parts:
             books.post(position_of(part), part.amount_minor)
-            if part.pot is Pot.PRICE and part.seat in charged_numbers and is_cancelled_midway(context.event):
+            if (
+                part.pot is Pot.PRICE
+                and part.ticket_number in charged_numbers
+                and is_cancelled_midway(context.event)
+            ):
                 books.charge(position_of(part).claim, part.amount_minor)
         _adjust_fees(after, offset_parts, waive=False)
         offset_parts = ()
@@ -448,16 +451,16 @@ def record_dispute(context: Context, body: RecordDispute) -> StepResult:
 def _is_retained(order: Registration, part: Funds) -> bool:
     """Whether the money pays a fee, or a donation that was kept after its cancellation."""
     if part.pot is Pot.PRICE and order.account and order.account.keeps_donations:
-        item = order.item(part.seat)
+        item = order.item(part.ticket_number)
         return bool(item.donation and item.kept_minor)
     return part.pot is Pot.FEE
 
 
 def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) -> None:
     """Waive the fees that these parts paid, or charge them again."""
-    tickets = {ticket.number: ticket for ticket in after.seats}
+    tickets = {ticket.number: ticket for ticket in after.items}
     for part in (part for part in parts if _is_retained(after, part)):
-        ticket = tickets[part.seat]
+        ticket = tickets[part.ticket_number]
         if waive:
             ticket = with_lower_fee(ticket, part.amount_minor)
         elif ticket.kept_minor is UNSET:  # there is no cancellation fee, so the fee was for a downgrade
@@ -466,8 +469,8 @@ def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) ->
             )
         else:
             ticket = replace(ticket, kept_minor=ticket.kept_minor + part.amount_minor)
-        tickets[part.seat] = ticket
-    after.seats = tuple(tickets.values())
+        tickets[part.ticket_number] = ticket
+    after.items = tuple(tickets.values())
 
 
 def _sent_reason(body: RecordRefund | EndRefund) -> str:
@@ -496,12 +499,13 @@ def _withdraw(
     amount_minor = body.amount_minor
     donations = spared_donations(after, context.state.rules_version)
     positions = sorted(
-        positions, key=lambda position: position.pot is Pot.PRICE and position.seat in donations
+        positions, key=lambda position: position.pot is Pot.PRICE and position.ticket_number in donations
     )
-    if body.seat is not UNSET:
+    if body.ticket_number is not UNSET:
         # Use the money that pays for other tickets last.
         positions = sorted(
-            positions, key=lambda position: position.pot is Pot.PRICE and position.seat != body.seat
+            positions,
+            key=lambda position: position.pot is Pot.PRICE and position.ticket_number != body.ticket_number,
         )
     available_minor = sum(books.funds[position] for position in positions)
     if not 0 < amount_minor <= available_minor:
@@ -512,28 +516,30 @@ def _withdraw(
     after.account = books.account()
     _lower_fees(after, parts)
     if context.event.status is EventStatus.CANCELLED:
-        if isinstance(body, BeginRefund) or body.only_seats is UNSET:  # not a ticket-by-ticket refund
-            _retain_rest_of_prices(context, after, {part.seat for part in parts if part.pot is Pot.PRICE})
+        if isinstance(body, BeginRefund) or body.only_tickets is UNSET:  # not a ticket-by-ticket refund
+            _retain_rest_of_prices(
+                context, after, {part.ticket_number for part in parts if part.pot is Pot.PRICE}
+            )
     elif isinstance(body, BeginRefund) and body.external:
         _lower_refunded_prices(after, parts)
     elif body.accept_less:
-        if body.seat is not UNSET:
-            _lower_price(after, body.seat, parts)
+        if body.ticket_number is not UNSET:
+            _lower_price(after, body.ticket_number, parts)
         waive_shortfall(after)
     return parts
 
 
 def _lower_refunded_prices(after: Registration, parts: Sequence[Funds]) -> None:
     """Lower prices by what a refund leaves unpaid. What was due before stays due."""
-    prices = [(part.seat, part.amount_minor) for part in parts if part.pot is Pot.PRICE]
-    tickets = {ticket.number: ticket for ticket in after.seats}
+    prices = [(part.ticket_number, part.amount_minor) for part in parts if part.pot is Pot.PRICE]
+    tickets = {ticket.number: ticket for ticket in after.items}
     for number, waived_minor in take_in_order(after.total_minor() - after.spendable_minor(), prices):
         ticket = tickets[number]
         refunded_minor = (ticket.refunded_minor or 0) + waived_minor
         tickets[number] = replace(
             ticket, price_minor=ticket.price_minor - waived_minor, refunded_minor=refunded_minor
         )
-    after.seats = tuple(tickets.values())
+    after.items = tuple(tickets.values())
 
 
 def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> None:
@@ -545,7 +551,7 @@ def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> No
             replace(ticket, price_minor=max(0, ticket.price_minor - waived_minor))
             if ticket.number == number and ticket.has_place
             else ticket
-            for ticket in after.seats
+            for ticket in after.items
         )
     )
 
@@ -555,14 +561,14 @@ def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
     refunded = Counter[int]()
     for part in parts:
         if _is_retained(after, part):
-            refunded[part.seat] += part.amount_minor
-    tickets = list(after.seats)
+            refunded[part.ticket_number] += part.amount_minor
+    tickets = list(after.items)
     shortfall_minor = max(0, after.total_minor() - after.spendable_minor())
     for index, ticket in enumerate(tickets):
         if waived_minor := min(refunded[ticket.number], shortfall_minor):
             shortfall_minor -= waived_minor
             tickets[index] = with_lower_fee(ticket, waived_minor)
-    after.seats = tuple(tickets)
+    after.items = tuple(tickets)
 
 
 def _paid_prices(registration: Registration) -> Counter[int]:
@@ -570,7 +576,7 @@ def _paid_prices(registration: Registration) -> Counter[int]:
     paid = Counter[int]()
     for position, amount_minor in bookkeeper_of(registration).funds.items():
         if position.pot is Pot.PRICE:
-            paid[position.seat] += amount_minor
+            paid[position.ticket_number] += amount_minor
     return paid
 
 
@@ -588,7 +594,7 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     max_fees = {
         ticket.number: ticket.price_minor
         - refund_minor(ticket.price_minor, promised_percent(ticket) or 0, ticket.currency)
-        for ticket in after.seats
+        for ticket in after.items
         if ticket.number in numbers and is_charged(after, ticket)
     }
     fees = {
@@ -609,7 +615,7 @@ def _paid_by_same_payers(registration: Registration, numbers: Collection[int]) -
     payers = defaultdict[int, set[str]](set)
     for position in books.funds:
         if position.pot is Pot.PRICE:
-            payers[position.seat].add(books.payments[position.payment].payer)
+            payers[position.ticket_number].add(books.payments[position.payment].payer)
     refunded_payers = {payer for number in numbers for payer in payers.get(number, ())}
     return {number for number, ticket_payers in payers.items() if ticket_payers <= refunded_payers}
 

@@ -1,18 +1,17 @@
 """The rule that decides a `Register` command (`body`), a request for tickets.
 
-Suppose that Ada asks for two tickets, so `body.categories` holds two ticket type keys. The request first
+Suppose that Ada asks for two tickets, so `body.ticket_types` holds two ticket type keys. The request first
 passes the `*_refusal` checks, each of which returns a refusal or None. If two seats are free, her
 registration is confirmed, or held until she pays; otherwise it is waitlisted. If the event selects its
 attendees, the registration becomes an application for approval or an entry in a draw (lottery) instead.
 
-Every outcome, even a refusal, is recorded as a fact with the new registration, whose `seats` are its tickets.
-`context.has(Fix.…)` guards later corrections, so that old commands replay with the same result.
+Every outcome, even a refusal, is recorded as a fact with the new registration. `context.has(Fix.…)` guards
+later corrections, so that old commands replay with the same result.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from msgspec import UNSET, UnsetType
 
@@ -78,6 +77,7 @@ from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
 from veltrix.domain.rules.transfers import with_next_holder
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_seats
 
 
@@ -117,8 +117,8 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     # A ticket that a multi-visit pass pays for (`visit`), or that is rebooked from another date (`order`),
     # may use any price step, such as early bird or regular, that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
-        type_keys = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
-        body = body if type_keys == body.categories else replace(body, categories=type_keys, prices=UNSET)
+        type_keys = steps_with_room(context.event.spec, body.ticket_types, context.event_state.free_seats())
+        body = body if type_keys == body.ticket_types else replace(body, ticket_types=type_keys, prices=UNSET)
     # Time slots are chosen now, but a failure is reported in its turn among the checks below.
     slot_refusal = None
     if context.event_state.has_slots or body.slots is not UNSET:
@@ -137,7 +137,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or payment_method_refusal(context, body)
     )
     event = context.event_state
-    people = len(context.tickets_among(body.categories))
+    people = len(context.tickets_among(body.ticket_types))
     if not refusal and people and event.event.has_pending_draw and _is_subject_to_selection(context, body):
         return _enter_draw(context, body)
     if refusal := refusal or person_limit_refusal(context, body.person, people, replaced):
@@ -160,8 +160,8 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _record_refusal(context, body, refusal)
     if not is_seated:
         return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
-    if body.spots is not UNSET:
-        record_requested_seats(event, registration, body.spots)
+    if body.seats is not UNSET:
+        record_requested_seats(event, registration, body.seats)
     if is_paid_to_organizer(context, body):
         _record_full_payment(context, registration, body.paid_by or MoneySource.BY_HAND)
     give_seats(event, registration, context.now_ms, has_waited=False)
@@ -173,7 +173,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
 def _appointment_refusal(context: Context, registration: Registration) -> StepResult | None:
     """Refuse a sale by a box office `device` if a chosen appointment slot is full."""
     if context.has(Fix.UNIFORM_SALE_CHECKS) and any(
-        ticket.slot and not ticket.has_place for ticket in registration.seats
+        ticket.slot and not ticket.has_place for ticket in registration.items
     ):
         return refused(Refusal.FULL, "there is no room in a chosen slot")
     return None
@@ -214,7 +214,7 @@ def _is_subject_to_selection(context: Context, body: Register) -> bool:
 
 def _must_apply(context: Context, body: Register) -> bool:
     spec = context.event.spec
-    needs_approval = spec.needs_approval_for(body.categories) or (
+    needs_approval = spec.needs_approval_for(body.ticket_types) or (
         spec.needs_approval and context.counts_donations
     )
     return needs_approval and _is_subject_to_selection(context, body)
@@ -278,8 +278,8 @@ def _price_step_refusal(context: Context, body: Register) -> StepResult | None:
     event = context.event_state
     spec = context.event.spec
     code = None if body.access_code is None else find_code(spec, body.access_code)
-    type_keys = ticket_types_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
-    if tuple(type_keys) == body.categories:
+    type_keys = ticket_types_across_steps(spec, body.ticket_types, context.now_ms, event.free_seats(), code)
+    if tuple(type_keys) == body.ticket_types:
         return None
     return refused(Refusal.PRICE_REFUSED, "there are not enough tickets left at this price")
 
@@ -288,7 +288,7 @@ def _total_refusal(body: Register, registration: Registration) -> StepResult | N
     """Refuse if the tickets now cost more than the total that the buyer was shown."""
     if body.max_total_minor is UNSET:
         return None
-    total_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
+    total_minor = sum(ticket.price_minor for ticket in registration.items if ticket.has_place)
     if total_minor <= body.max_total_minor:
         return None
     return refused(Refusal.PRICE_REFUSED, f"the total is {total_minor} now")
@@ -352,7 +352,7 @@ def _new_registration(
         context.arrival,
         status,
         body.person,
-        body.box,  # the encrypted personal data
+        body.payload,  # the encrypted personal data
         tickets,
         now_ms,
         now_ms,
@@ -380,9 +380,9 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     if spec.payment is not None:
         registration.payment = _new_payment(context, body)
     if body.addons is not UNSET:
-        registration.seats += tuple(ordered_addons(context, registration, body))
+        registration.items += tuple(ordered_addons(context, registration, body))
     code = None
-    if body.access_code is not None and spec.codes_by_category:
+    if body.access_code is not None and spec.codes_by_ticket_type:
         registration.access_code = None  # the code's uses are counted per ticket instead
         code = find_code(spec, body.access_code)
     elif body.access_code is not None and only_donates(context, body):
@@ -390,7 +390,7 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     if code is not None or spec.quantity_discounts or spec.prorated:
         _apply_discounts(context, body, code, registration)
     if body.arrangement is not UNSET:
-        _apply_arrangement(context, registration.seats, body.arrangement, max(0, body.covered_minor or 0))
+        _apply_arrangement(context, registration.items, body.arrangement, max(0, body.covered_minor or 0))
     return registration
 
 
@@ -425,7 +425,7 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
     tickets: list[Ticket] = []
     chosen_prices = iter(body.prices or ())
     has_group = False
-    for number, type_key in enumerate(body.categories, context.event_state.next_seat):
+    for number, type_key in enumerate(body.ticket_types, context.event_state.next_ticket_number):
         ticket_type = context.event.spec.ticket_type(type_key)
         assert ticket_type is not None, "an unknown category is refused"
         chosen_minor = next(chosen_prices, None)
@@ -438,7 +438,7 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
         has_group = has_group or ticket_type.admits > 1
     # A group's first ticket carries the whole price; the others refer to it in `part_of`.
     for index, leader_index in enumerate(
-        group_start_indexes(context.event.spec, body.categories) if has_group else ()
+        group_start_indexes(context.event.spec, body.ticket_types) if has_group else ()
     ):
         if leader_index != index:
             tickets[index].part_of, tickets[index].price_minor = tickets[leader_index].number, 0
@@ -448,7 +448,7 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
     if body.guests is not UNSET:
         for index, (ticket, guest) in enumerate(zip(tickets, body.guests, strict=False)):
             if guest is not None:
-                ticket.box, ticket.person = guest.box, guest.person
+                ticket.payload, ticket.person = guest.payload, guest.person
                 if index in (body.transferred or ()):
                     tickets[index] = with_next_holder(context, ticket)
     return tuple(tickets)
@@ -492,7 +492,7 @@ def _apply_discounts(
         for ticket in registration.tickets_and_donations()
     ]
     choices = [
-        TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
+        TicketChoice(ticket.ticket_type, tuple(addon.ticket_type for addon in addons), ticket.price_minor)
         for ticket, *addons in tickets_with_addons
     ]
     spec = context.event.spec
@@ -512,7 +512,7 @@ def _apply_discounts(
     ):
         if code is not None and line.uses_code:
             ticket.code = code.hash
-        list_minor = (spec.ticket_type(ticket.category) or line.category).price_minor
+        list_minor = (spec.ticket_type(ticket.ticket_type) or line.ticket_type).price_minor
         if uses_stated_prices:
             keeps_price = ticket.addon is UNSET and stated_prices.get(line.ticket) not in (
                 None,

@@ -29,7 +29,7 @@ def apply_rescheduling(context: Context, body: FollowEvent) -> StepResult:
     if (updated := rescheduled_order(event, order)) == order:
         return accepted()
     kind = FactKind.REGISTRATION_CHANGED
-    after = next_version(context, order, seats=updated.seats)
+    after = next_version(context, order, items=updated.items)
     if updated.hold_deadline_ms and updated.hold_deadline_ms != order.hold_deadline_ms:
         kind = FactKind.REGISTRATION_HOLD_EXTENDED
         set_next_deadline(after, updated.hold_deadline_ms)
@@ -44,7 +44,7 @@ def pending_commands(event: EventState, command: Command) -> Sequence[Command]:
     """
     refunds = pending_day_refunds(event, command)
     order_id = (
-        event.seat_owners.get(command.seat)
+        event.ticket_owners.get(command.ticket_number)
         if isinstance(command, CheckIn)
         else getattr(command, "registration", "")
     )

@@ -21,13 +21,13 @@ _RANGE_CHARS: Final = 6  # a different name for each second of 23 years
 
 
 def mark_restored(context: Context, body: MarkRestored) -> StepResult:
-    """Record the restore once, and advance the next ticket number by `body.skip_seats`."""
+    """Record the restore once, and advance the next ticket number by `body.skip_tickets`."""
     event = context.event_state
     if body.restored_ms == event.counters.restored_ms:
         return accepted()
-    skipped = min(max(0, body.skip_seats), limits.RESTORE_SKIPPED_SEATS_MAX)
+    skipped = min(max(0, body.skip_tickets), limits.RESTORE_SKIPPED_TICKETS_MAX)
     fact = Fact(FactKind.EVENT_RESTORED, event.event.id, event.event.organizer)
-    fact.seat, fact.restored_ms = event.next_seat + skipped, body.restored_ms
+    fact.ticket_number, fact.restored_ms = event.next_ticket_number + skipped, body.restored_ms
     return accepted(fact)
 
 
@@ -50,8 +50,8 @@ def ticket_numbers_to_skip(since_ms: int, restored_ms: int, skipped_before: int)
 
     The number grows with time, so a second restore of the same backup also skips the sales after the first.
     """
-    max_sold = max(0, restored_ms - since_ms) * limits.RESTORE_SKIPPED_SEATS_PER_S // 1000
+    max_sold = max(0, restored_ms - since_ms) * limits.RESTORE_SKIPPED_TICKETS_PER_S // 1000
     remaining_allowance = max(
-        0, limits.RESTORE_SKIPPED_SEATS_MAX - limits.RESTORE_SKIPPED_SEATS_MIN - skipped_before
+        0, limits.RESTORE_SKIPPED_TICKETS_MAX - limits.RESTORE_SKIPPED_TICKETS_MIN - skipped_before
     )
-    return limits.RESTORE_SKIPPED_SEATS_MIN + min(max_sold, remaining_allowance)
+    return limits.RESTORE_SKIPPED_TICKETS_MIN + min(max_sold, remaining_allowance)

@@ -6,13 +6,12 @@ held. If the money arrives after the hold has expired, the ticket is reinstated,
 still free.
 
 The balance, `spendable_minor()`, is the received money that may pay for prices and fees. The functions modify
-`after`, the registration's next version, whose `seats` field holds both tickets and add-ons.
+`after`, the registration's next version.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -31,6 +30,7 @@ from veltrix.domain.rules.granting import readmit
 from veltrix.domain.rules.lookup import is_addon_to, next_version
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import can_seat, has_room, must_queue, take_seats
 
 
@@ -83,7 +83,7 @@ def total_without_held_addons_minor(registration: Registration) -> int:
     """Return the prices plus the cancellation fees (`kept_minor`), without held or waitlisted add-ons."""
     price_minor = sum(
         ticket.price_minor
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.has_place and ticket.held_until_ms is None
     )
     return price_minor + registration.kept_minor()
@@ -96,12 +96,12 @@ def waive_shortfall(after: Registration) -> None:
     """
     if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
         return
-    # The account allocates each part of a payment to a ticket number (`seat`) and a purpose (`pot`).
+    # The account allocates each part of a payment to a ticket number and a purpose (`pot`).
     paid_by_ticket = Counter[int]()
     for allocation in () if after.account is UNSET else after.account.funds:
         if allocation.pot is Pot.PRICE:
-            paid_by_ticket[allocation.seat] += allocation.amount_minor
-    tickets = [ticket for ticket in reversed(after.seats) if ticket.has_place]
+            paid_by_ticket[allocation.ticket_number] += allocation.amount_minor
+    tickets = [ticket for ticket in reversed(after.items) if ticket.has_place]
     shortfall_minor = (
         sum(ticket.price_minor for ticket in tickets) + after.kept_minor() - after.spendable_minor()
     )
@@ -112,7 +112,7 @@ def waive_shortfall(after: Registration) -> None:
     after.set_tickets(
         tuple(
             replace(ticket, price_minor=ticket.price_minor - waived.get(ticket.number, 0))
-            for ticket in after.seats
+            for ticket in after.items
         )
     )
 
@@ -153,14 +153,18 @@ def _reinstate(context: Context, after: Registration) -> None:
             {ticket.number for ticket in after.active_tickets()}
         ):
             position = position_of(part)
-            ticket_number = part.seat if part.seat in ticket_numbers else 0
-            books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=ticket_number), part.amount_minor)
+            ticket_number = part.ticket_number if part.ticket_number in ticket_numbers else 0
+            books.move(
+                position,
+                position._replace(pot=Pot.UNASSIGNED, ticket_number=ticket_number),
+                part.amount_minor,
+            )
         after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
     readmit(context, after, SalesChannel.RESERVATION)
     # Mark the add-ons as expired. `grant_paid_addons` restores those that are paid and still have room.
-    items = (expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.seats)
-    after.seats = tuple(replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in items)
+    items = (expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.items)
+    after.items = tuple(replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in items)
 
 
 def grant_paid_addons(context: Context, after: Registration, free: dict[str, int] | None = None) -> None:
@@ -170,7 +174,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
     """
     if after.status is not RegistrationStatus.CONFIRMED:
         return
-    tickets = list(after.seats)
+    tickets = list(after.items)
     if after.payment is not UNSET:
         spare_minor = after.spendable_minor() - total_without_held_addons_minor(after)
         for index, ticket in enumerate(tickets):
@@ -202,7 +206,7 @@ def _can_reinstate_addon(
     return (
         parent.active
         and not has_lapsed(context, registration, addon, SalesChannel.RESERVATION)
-        and addon_conflict(context, parent.category, other_kinds, addon.kind) is None
+        and addon_conflict(context, parent.ticket_type, other_kinds, addon.kind) is None
         and has_room(free_seats, needed_seats)
         and not must_queue(context.event_state, needed_seats, free_seats)
     )

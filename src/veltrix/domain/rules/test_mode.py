@@ -1,12 +1,10 @@
-"""Rules for test mode (`practice` in stored data), in which organizers try out sales without real money.
+"""Rules for test mode, in which organizers try out sales without real money.
 
 Test tickets cannot be checked in and are deleted when real sales begin. A registration with a real ticket or
 an invoice therefore cannot be paid in test mode.
 """
 
 from __future__ import annotations
-
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -20,6 +18,7 @@ from veltrix.domain.orders.registration import PaymentMethod, Registration, Regi
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
+from veltrix.domain.values import replace
 
 
 def end_test_mode(context: Context, body: EndTestMode) -> StepResult:
@@ -35,11 +34,11 @@ def end_test_mode(context: Context, body: EndTestMode) -> StepResult:
     return accepted(context.fact(FactKind.REGISTRATION_DELETED, after))
 
 
-def payment_mode_refusal(registration: Registration, *, practice: bool) -> StepResult | None:
+def payment_mode_refusal(registration: Registration, *, test_mode: bool) -> StepResult | None:
     """Refuse a real payment for test tickets, and a test-mode payment for real tickets."""
-    if practice == registration.is_test_mode:
+    if test_mode == registration.is_test_mode:
         return None
-    if not practice:
+    if not test_mode:
         return refused(Refusal.PAYMENT_REFUSED, "the tickets are for practice, and take no real money")
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
     if is_confirmed or payment_of(registration).paid_minor or registration.invoices:
@@ -52,11 +51,11 @@ def drop_test_mode_money(context: Context, after: Registration) -> None:
 
     `after` is the registration's next version, and is changed in place.
     """
-    after.payment = replace(payment_of(after), practice=UNSET)
+    after.payment = replace(payment_of(after), test_mode=UNSET)
     # Clear the fees. A cancellation fee (`kept_minor`) becomes 0, or stays UNSET if the ticket has none.
-    after.seats = tuple(
+    after.items = tuple(
         replace(ticket, kept_minor=ticket.kept_minor and 0, downgrade_fee_minor=UNSET)
-        for ticket in after.seats
+        for ticket in after.items
     )
     # Rebuild the account from an empty one, so that the test payments are gone.
     settle(context.event, after, Bookkeeper(Account(order_of(after))))

@@ -1,7 +1,7 @@
 """Forwards payments to tickets that were transferred to another person before they were paid.
 
 For example, Ada orders two tickets at 20 each, gives one to Bo, and then pays 40. Bo's ticket was split off
-into a new registration, the "recipient", and is marked as `passed_on` among the tickets (`seats`) of Ada's
+into a new registration, the "recipient", and is marked as `passed_on` among the tickets of Ada's
 registration, the "origin". The origin keeps 20 and forwards the other 20.
 """
 
@@ -36,7 +36,7 @@ def transfer_recipients(
     service loads these registrations before it decides a payment, under every rules version.
     """
     # A recipient may have transferred the ticket again. Such a chain is followed only to a limited depth.
-    for ticket in origin.seats if depth < limits.PASSED_ON_FOLLOWED else ():
+    for ticket in origin.items if depth < limits.PASSED_ON_FOLLOWED else ():
         if (
             ticket.passed_on is True
             and not ticket.active
@@ -107,7 +107,7 @@ def split_payment(
 
 
 def _held_addons_minor(registration: Registration) -> int:
-    return sum(ticket.price_minor for ticket in registration.seats if ticket.held_until_ms is not None)
+    return sum(ticket.price_minor for ticket in registration.items if ticket.held_until_ms is not None)
 
 
 def _payable_minor(context: Context, registration: Registration) -> int:

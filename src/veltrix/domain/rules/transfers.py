@@ -4,14 +4,13 @@ For example, Ada gives her ticket to Bo. Her link and ticket code must stop work
 counter, the holder version (`holder`), which each transfer or correction increments. Ada keeps her "order":
 her charges, payments and invoices. Bo gets a new order for whatever he pays later.
 
-The `Transfer` command names the recipient by `person` (a keyed hash of the address) and `box` (the encrypted
-personal data). Its `seat` is the number of one ticket in `registration.seats`, or None for all tickets.
+The `Transfer` command names the recipient by `person` (a keyed hash of the address) and an encrypted
+`payload`. Without a `ticket_number`, it transfers all tickets.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -52,6 +51,7 @@ from veltrix.domain.rules.lookup import (
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 
 _FORMER_HOLDER_VERSION_BASE: Final = 1 << 30
 """The start of a separate range of holder versions, for former holders whose address is corrected.
@@ -77,24 +77,28 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return registration
     is_supported = context.event.spec.passing_on or context.has(Fix.GIFT_PASSES)
     if context.by_registrant and not (
-        is_supported and may_transfer(context.event.spec, registration, body.seat)
+        is_supported and may_transfer(context.event.spec, registration, body.ticket_number)
     ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
     tickets = registration.tickets_and_donations()
-    if body.seat is not None:
+    if body.ticket_number is not None:
         tickets = [
-            ticket for ticket in tickets if ticket.number == body.seat and link_covers(context, ticket)
+            ticket
+            for ticket in tickets
+            if ticket.number == body.ticket_number and link_covers(context, ticket)
         ]
-    elif context.envelope.seat is not None:  # the request came through a single ticket's link
-        return refused(Refusal.UNKNOWN_SEAT, "a ticket's link passes on only that ticket; name its seat")
+    elif context.envelope.ticket_number is not None:  # the request came through a single ticket's link
+        return refused(Refusal.UNKNOWN_TICKET, "a ticket's link passes on only that ticket; name its seat")
     if not tickets:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
     if any(ticket.checked_in_ms is not None for ticket in tickets):
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot change hands")
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
     to_another_person = body.person != registration.person
-    if body.seat is not None and not (to_another_person and splits_off(registration, body.seat)):
+    if body.ticket_number is not None and not (
+        to_another_person and splits_off(registration, body.ticket_number)
+    ):
         return _change_attendee(context, body, registration, tickets[0])
     if to_another_person and (
         refusal := person_limit_refusal(context, body.person, context.count_tickets(tickets))
@@ -102,7 +106,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return refusal
     if registration.account is not UNSET and len(registration.account.buyers) >= limits.FORMER_HOLDERS_MAX:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, f"it was transferred {limits.FORMER_HOLDERS_MAX} times")
-    if body.seat is None:
+    if body.ticket_number is None:
         return _change_contact(context, body, registration)
     return _split_off(context, body, registration, tickets[0])
 
@@ -116,13 +120,15 @@ def splits_off(registration: Registration, number: int) -> bool:
     return registration.status in SEATED and not is_in_group
 
 
-def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) -> bool:
-    """Return whether the holder may transfer ticket number `seat`, or all tickets if it is None.
+def may_transfer(spec: EventSpec, registration: Registration, ticket_number: int | None) -> bool:
+    """Return whether the holder may transfer this ticket, or all tickets if its number is None.
 
     Tickets that need approval cannot be transferred, because the approval is personal.
     """
     type_keys = [
-        ticket.category for ticket in registration.tickets_and_donations() if seat in (None, ticket.number)
+        ticket.ticket_type
+        for ticket in registration.tickets_and_donations()
+        if ticket_number in (None, ticket.number)
     ]
     is_personal = spec.needs_approval or spec.needs_approval_for(type_keys)
     is_allowed = spec.passing_on or is_gift_pass(spec, registration)
@@ -130,7 +136,7 @@ def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) 
 
 
 def _transfer_fact(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
-    fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=body.seat)
+    fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, ticket_number=body.ticket_number)
     fact.person, fact.previous = body.person, before
     return fact
 
@@ -139,35 +145,37 @@ def _change_attendee(
     context: Context, body: Transfer, registration: Registration, ticket: Ticket
 ) -> StepResult:
     """Give a ticket to another attendee within its registration."""
-    changed = replace(with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
-    after = next_version(context, registration, seats=tickets_with(registration, changed))
+    changed = replace(
+        with_next_holder(context, ticket), payload=body.payload, person=body.person, claimed=UNSET
+    )
+    after = next_version(context, registration, items=tickets_with(registration, changed))
     return accepted(_transfer_fact(context, body, registration, after))
 
 
 def _change_contact(context: Context, body: Transfer, registration: Registration) -> StepResult:
-    """Transfer the whole registration. Guests with personal data (`box`) of their own keep their tickets."""
+    """Transfer the whole registration. Guests with personal data of their own keep their tickets."""
     after = _with_new_contact(context, body, registration)
     contact_ticket_numbers = {
-        ticket.number for ticket in registration.tickets_and_donations() if ticket.box is None
+        ticket.number for ticket in registration.tickets_and_donations() if ticket.payload is None
     }
-    after.seats = tuple(
+    after.items = tuple(
         with_next_holder(context, ticket) if ticket.number in contact_ticket_numbers else ticket
-        for ticket in registration.seats
+        for ticket in registration.items
     )
     if body.person == registration.person:
         return accepted(_transfer_fact(context, body, registration, after))
     # Mark the tickets that were cancelled earlier, which the new holder must not see.
-    after.seats = tuple(
-        ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.seats
+    after.items = tuple(
+        ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.items
     )
     if after.account is not UNSET:
         # The account has the charges and payments. Leave the old order with its buyer, and begin a new one.
         books = bookkeeper_of(after)
         new_order = order_of_holder(after, after.holder)
-        former = FormerHolder(books.order, registration.holder, registration.person, registration.box)
+        former = FormerHolder(books.order, registration.holder, registration.person, registration.payload)
         after.former_holders = (*(registration.former_holders or ()), former)
         books.buyers[books.order] = _keep_order_with_buyer(
-            body, registration, after, books, registration.seats, new_order
+            body, registration, after, books, registration.items, new_order
         )
         books.order = new_order
         settle(context.event, after, books)
@@ -181,13 +189,13 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     """
     tickets = [ticket, *active_addons(registration, ticket.number)]
     new_numbers = {
-        ticket.number: number for number, ticket in enumerate(tickets, context.event_state.next_seat)
+        ticket.number: number for number, ticket in enumerate(tickets, context.event_state.next_ticket_number)
     }
     remaining = next_version(context, registration)
     remaining.set_tickets(
         tuple(
             replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket
-            for ticket in registration.seats
+            for ticket in registration.items
         )
     )
     received = Registration(
@@ -196,8 +204,8 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         arrival=context.arrival,
         status=registration.status,
         person=body.person,
-        box=body.box,
-        seats=(),
+        payload=body.payload,
+        items=(),
         decided_ms=context.now_ms,
         changed_ms=context.now_ms,
         source=registration.source,
@@ -238,7 +246,7 @@ def _received_ticket(ticket: Ticket, new_number: int, parent_number: int) -> Tic
         holder=1,
         holder_skips=UNSET,
         renewed=UNSET,
-        box=None,
+        payload=None,
         person=UNSET,
         addon=addon,
         downgrade_minor=UNSET,
@@ -261,7 +269,7 @@ def _keep_order_with_buyer(
     """
     if not body.invoiced and not is_invoiced(before, books.order):
         unpaid_numbers = {
-            claim.seat
+            claim.ticket_number
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
@@ -285,7 +293,7 @@ def _split_money(
         received.payment = Payment(
             payment.method,
             promised=payment.promised,
-            practice=payment.practice,
+            test_mode=payment.test_mode,
             bought_ms=bought_ms(before),
             lead_ms=payment.lead_ms,
             refunded_days=payment.refunded_days,
@@ -298,7 +306,7 @@ def _split_money(
     new_books = Bookkeeper(Account(order_of(received)))
     buyer = _keep_order_with_buyer(body, before, remaining, books, tickets, new_books.order)
     handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
-    new_books.take_over(handover, [ticket.number for ticket in received.seats])
+    new_books.take_over(handover, [ticket.number for ticket in received.items])
     new_books.test_payments = books.test_payments
     settle(context.event, remaining, books)
     settle(context.event, received, new_books)
@@ -315,7 +323,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
     if isinstance(registration, StepResult):
         return registration
     if not body.follows:
-        if context.envelope.seat is not None:
+        if context.envelope.ticket_number is not None:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
         if context.by_registrant and registration.approved:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an approval is for the address that applied")
@@ -338,7 +346,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
     after.corrected = (*(registration.corrected or ()), after.holder)
     needs_no_new_codes = body.follows and has_passed(context.event, context.now_ms)
     mailed_tickets = [] if needs_no_new_codes else registration.mailed_tickets()
-    after.seats = tuple(_corrected_ticket(context, ticket, mailed_tickets) for ticket in registration.seats)
+    after.items = tuple(_corrected_ticket(context, ticket, mailed_tickets) for ticket in registration.items)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ADDRESS_CORRECTED)
     fact.previous = registration
     return accepted(fact)
@@ -358,7 +366,7 @@ def _correct_former_holder(context: Context, body: Transfer) -> StepResult:
     new_version = max(floor, *(former.holder for former in former_holders)) + 1
     after = next_version(context, registration)
     after.former_holders = tuple(
-        replace(former, holder=new_version, person=body.person, box=body.box)
+        replace(former, holder=new_version, person=body.person, payload=body.payload)
         if former.order == body.order
         else former
         for former in former_holders
@@ -374,7 +382,7 @@ def _corrected_ticket(context: Context, ticket: Ticket, mailed: Sequence[Ticket]
     An unused, unclaimed ticket gets a new link and code. Another attendee's ticket gets only a new code, and
     only if it was `mailed` to the contact.
     """
-    if ticket.box is None and ticket.checked_in_ms is None:
+    if ticket.payload is None and ticket.checked_in_ms is None:
         return with_next_holder(context, ticket)
     if ticket in mailed:
         changed = with_new_code(context, ticket)
@@ -386,7 +394,7 @@ def _corrected_ticket(context: Context, ticket: Ticket, mailed: Sequence[Ticket]
 def with_new_code(context: Context, ticket: Ticket) -> Ticket:
     """Return the ticket with a new holder version, and thus a new code, for the same attendee."""
     # Without `claimed`, the higher version would make a guest's ticket look transferred.
-    claimed = ticket.box is not None and not ticket.is_transferred
+    claimed = ticket.payload is not None and not ticket.is_transferred
     return replace(with_next_holder(context, ticket), claimed=claimed or UNSET)
 
 
@@ -401,7 +409,7 @@ def with_next_holder(context: Context, ticket: Ticket) -> Ticket:
 
 
 def _with_new_contact(context: Context, body: Transfer, registration: Registration) -> Registration:
-    after = next_version(context, registration, person=body.person, box=body.box)
+    after = next_version(context, registration, person=body.person, payload=body.payload)
     after.holder, after.holder_skips = next_holder(
         after.holder, after.holder_skips, context.event_state.counters.holder_floor
     )

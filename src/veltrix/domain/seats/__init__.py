@@ -1,1 +1,1 @@
-"""Reserved seating. Stored and public fields call a seat `spot`."""
+"""Reserved seating."""

@@ -6,11 +6,11 @@ Sales are limited by the pools, so each pool of the plan must have exactly the c
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import replace
 
 from veltrix.domain.events.event import EventSpec, PoolSpec
 from veltrix.domain.events.faults import Fault
 from veltrix.domain.seats.hall import Hall, HallError, Seat, hall_of
+from veltrix.domain.values import replace
 
 
 def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec:
@@ -42,7 +42,7 @@ def check_hall(spec: EventSpec) -> Iterator[Fault]:
     for key, capacity in hall.capacities.items():
         if PoolSpec(key, capacity) not in spec.pools:
             yield Fault("pools", "hall_capacity", {"given": key, "capacity": capacity})
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         # A ticket gets one seat, so it may use at most one of the plan's pools. An add-on may use none.
         if len(hall.capacities.keys() & ticket_type.pools) > (1 if ticket_type.addon_to is None else 0):
             yield Fault(f"categories.{ticket_type.key}.pools", "hall_pools")

@@ -5,13 +5,12 @@ A day's attendance limit is a pool (a shared capacity) with the same key as the 
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, PoolSpec
 from veltrix.domain.facts import DAYS_CANCELLED, SLOT_CANCELLED
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.slots.schedule import closed_slots, tickets_in_slots
+from veltrix.domain.values import replace
 
 
 def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
@@ -30,7 +29,7 @@ def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
         """
         largest_pools = {
             max(other_pools, key=lambda other: other.capacity)
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
             if pool.key in ticket_type.pools
             if (other_pools := [remaining[key] for key in ticket_type.pools if key in remaining])
         }
@@ -78,7 +77,7 @@ def _is_only_for(spec: EventSpec, ticket: Ticket, days: set[str]) -> bool:
 
     Tickets with a slot depend on the slot instead.
     """
-    ticket_type = spec.ticket_type(ticket.category)
+    ticket_type = spec.ticket_type(ticket.ticket_type)
     if ticket_type is None or not ticket_type.valid_days or ticket.slot or ticket.checked_in_ms is not None:
         return False
     return days.issuperset(ticket_type.valid_days)

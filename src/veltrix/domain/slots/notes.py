@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.programme import SlotNote
 from veltrix.domain.orders.registration import Ticket
+from veltrix.domain.values import replace
 
 
 def notes_after(event: Event, spec: EventSpec, text: str) -> tuple[SlotNote, ...]:

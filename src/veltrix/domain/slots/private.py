@@ -8,13 +8,13 @@ detail of a refusal, or an empty string.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from msgspec import UNSET
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.slots.timetable import Slot, find_slot
+from veltrix.domain.values import replace
 
 
 def private_party(spec: EventSpec, order: Registration, ticket: Ticket) -> list[Ticket]:
@@ -30,13 +30,13 @@ def record_smallest_groups(spec: EventSpec, before: Registration | None, after: 
     old_parties = _parties(spec, before) if before else []
     if after.visit or any(not ticket.smallest_group for _, party in old_parties for ticket in party):
         return
-    old_slots = {item.number: item.slot for item in before.seats} if before else {}
+    old_slots = {item.number: item.slot for item in before.items} if before else {}
     minimums = {slot.key: slot.row.min_people for slot, _ in _parties(spec, after)}
-    after.seats = tuple(
+    after.items = tuple(
         item
         if item.slot == old_slots.get(item.number)
         else replace(item, smallest_group=minimums.get(item.slot or "", UNSET))
-        for item in after.seats
+        for item in after.items
     )
 
 

@@ -4,14 +4,12 @@ Suppose that somebody buys a Saturday ticket for a weekend festival, and an add-
 The ticket's schedule then has two entries: the day (Saturday) and the slot (the booked workshop time). All
 times at which the workshop is offered, such as 13:00, 14:00 and 15:00, form a slot row.
 
-Add-ons are `Ticket` objects too, and `Registration.seats` lists both. An add-on's `addon.ticket` is the
-number of the ticket that it belongs to.
+An add-on's `addon.ticket` is the number of the ticket that it belongs to.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from veltrix.domain.events.event import CheckInList, Day, EventSpec, TicketType
@@ -19,6 +17,7 @@ from veltrix.domain.events.local_times import local_time
 from veltrix.domain.events.times import is_reached
 from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
 from veltrix.domain.slots.timetable import Slot, find_slot
+from veltrix.domain.values import replace
 
 
 class ScheduleEntry(NamedTuple):
@@ -26,7 +25,7 @@ class ScheduleEntry(NamedTuple):
 
     period: Day
     """The start and end. A `Day` also represents a slot, or the whole event if its key is empty."""
-    seat: Ticket
+    ticket: Ticket
     """The ticket or add-on that grants admission in this period."""
     slot: Slot | None = None
 
@@ -41,7 +40,7 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
 
     The ticket's own periods are its slot if it has one, otherwise its days, otherwise the whole event.
     """
-    ticket_type = spec.ticket_type(ticket.category)
+    ticket_type = spec.ticket_type(ticket.ticket_type)
     if own_entry := slot_entry(spec, ticket):
         entries = [own_entry]
     elif ticket.donation or (ticket_type is not None and ticket_type.valid_days == ()):
@@ -49,13 +48,13 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
         entries = []
     elif spec.days:
         # A day may require an add-on, so the types of the ticket's add-ons count too.
-        type_keys = {ticket.category, *registration.admitted_to(ticket.number)}
+        type_keys = {ticket.ticket_type, *registration.admitted_to(ticket.number)}
         entries = [ScheduleEntry(day, ticket) for day in spec.days if spec.day_admits(day.key, type_keys)]
     else:
         entries = [ScheduleEntry(Day("", spec.starts_local, spec.ends_local), ticket)]
     addon_entries = [
         entry
-        for item in sorted_by_slot(spec, registration.seats)
+        for item in sorted_by_slot(spec, registration.items)
         if item.addon and item.addon.ticket == ticket.number and item.has_place
         if (entry := slot_entry(spec, item))
     ]
@@ -84,7 +83,7 @@ def party_schedule(
     """Return the merged, sorted schedule of the tickets with these numbers, by default of all active ones."""
     entries: dict[str, ScheduleEntry] = {}
     for ticket in [
-        ticket for ticket in registration.seats if ticket.number in numbers
+        ticket for ticket in registration.items if ticket.number in numbers
     ] or registration.tickets():
         for entry in ticket_schedule(spec, registration, ticket):
             entries.setdefault(entry.period.key, entry)
@@ -157,10 +156,10 @@ def is_attended(spec: EventSpec, registration: Registration, item: Ticket) -> bo
     """Whether an add-on's slot was checked in. Scans on a row's list use up its booked slots in order."""
     if not (item.addon and (slot := find_slot(spec, item.slot))):
         return False
-    ticket = next(ticket for ticket in registration.seats if ticket.number == item.addon.ticket)
+    ticket = next(ticket for ticket in registration.items if ticket.number == item.addon.ticket)
     scans = sum(visits.times for visits in ticket.visits or () if visits.list_key == slot.row.key)
     entries = ticket_schedule(spec, registration, ticket) if scans else []
-    booked = [entry.seat.number for entry in entries if entry.slot and entry.slot.row.key == slot.row.key]
+    booked = [entry.ticket.number for entry in entries if entry.slot and entry.slot.row.key == slot.row.key]
     return item.number in booked[:scans]
 
 
@@ -179,7 +178,10 @@ def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Da
         return None
     if ticket_type.is_donation:
         return None
-    type_keys = [ticket_type.key, *(addon.key for addon in spec.categories if addon.adds_to(ticket_type.key))]
+    type_keys = [
+        ticket_type.key,
+        *(addon.key for addon in spec.ticket_types if addon.adds_to(ticket_type.key)),
+    ]
     return [day for day in spec.days if spec.day_admits(day.key, type_keys)]
 
 
@@ -207,7 +209,7 @@ def overlapping_slots(spec: EventSpec, registration: Registration, ticket: Ticke
 
 def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
     """The keys of the registration's slots that do not take place."""
-    slots = (find_slot(spec, ticket.slot) for ticket in registration.seats)
+    slots = (find_slot(spec, ticket.slot) for ticket in registration.items)
     return {slot.key for slot in slots if slot and slot.is_closed}
 
 
@@ -223,7 +225,7 @@ def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ti
     return [
         ticket
         for ticket in registration.tickets()
-        if (ticket_type := spec.ticket_type(ticket.category)) and ticket_type.valid_days == ()
+        if (ticket_type := spec.ticket_type(ticket.ticket_type)) and ticket_type.valid_days == ()
         if ticket.checked_in_ms is None and not ticket_schedule(spec, registration, ticket)
     ]
 
@@ -232,7 +234,7 @@ def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
     """Return the numbers of the slot-only tickets that a cancelled slot has left without any slot."""
     closed = closed_slots(spec, registration)
     affected = {
-        ticket.addon.ticket for ticket in registration.seats if ticket.addon and ticket.slot in closed
+        ticket.addon.ticket for ticket in registration.items if ticket.addon and ticket.slot in closed
     }
     return affected & {ticket.number for ticket in tickets_without_slot(spec, registration)}
 
@@ -246,7 +248,7 @@ def addons_without_slot(registration: Registration) -> list[Ticket]:
     """Return the add-ons whose slot was full: those on its waitlist, and those that were turned down."""
     return [
         ticket
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.slot
         and ticket.addon
         and ticket.addon.status is (AddOnStatus.WAITING if ticket.active else AddOnStatus.FULL)

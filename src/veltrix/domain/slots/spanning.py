@@ -8,13 +8,13 @@ event's new settings, and `before` its previous settings.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from itertools import count, pairwise
 
 from veltrix.domain.events.event import Day, Event, EventSpec
 from veltrix.domain.events.local_times import end_ms, local_time
 from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.slots.timetable import Slot, item_slots, item_start
+from veltrix.domain.values import replace
 
 _MINUTE_MS = 60_000
 
@@ -61,7 +61,7 @@ def has_only_slots(spec: EventSpec) -> bool:
         or ticket_type.valid_days == ()  # valid on no whole day, only for booked slots
         or ticket_type.addon_to is not None  # an add-on
         or ticket_type.is_donation
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
     )
 
 

@@ -1,7 +1,7 @@
 """Computes an event's time slots (bookable times, such as appointments) from its programme.
 
-A programme item may have a `SlotRow`, which describes slots of equal length. Only the row is
-stored. A slot's key is `<row key>/<number>`, and `category` is the key of a ticket type.
+A programme item may have a `SlotRow`, which describes slots of equal length. Only the row is stored. A slot's
+key is `<row key>/<number>`.
 """
 
 from __future__ import annotations
@@ -63,12 +63,12 @@ class Slot(NamedTuple):
         return self.planned_start_ms < other.planned_end_ms and other.planned_start_ms < self.planned_end_ms
 
 
-def event_slots(spec: EventSpec, category: str | None = None) -> list[Slot]:
+def event_slots(spec: EventSpec, ticket_type: str | None = None) -> list[Slot]:
     """All slots, or those of one ticket type, row by row."""
     return [
         slot
         for item in spec.programme
-        if item.slots and (category is None or category in item.slots.categories)
+        if item.slots and (ticket_type is None or ticket_type in item.slots.ticket_types)
         for slot in item_slots(spec, item)
     ]
 
@@ -196,9 +196,9 @@ def is_on_days_of(spec: EventSpec, type_key: str, slot: Slot) -> bool:
     return spec.day_admits(slot.row.day, (type_key,))
 
 
-def has_no_slot_left(spec: EventSpec, category: str, now_ms: int) -> bool:
+def has_no_slot_left(spec: EventSpec, ticket_type: str, now_ms: int) -> bool:
     """Whether the ticket type needs a slot, and all of them are cancelled or have begun."""
-    items = [item for item in spec.programme if item.slots and category in item.slots.categories]
+    items = [item for item in spec.programme if item.slots and ticket_type in item.slots.ticket_types]
     return bool(items) and not any(
         slot.is_on_sale(now_ms) for item in items for slot in item_slots(spec, item)
     )

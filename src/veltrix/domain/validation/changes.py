@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec, TicketType
 from veltrix.domain.events.faults import Fault
 from veltrix.domain.validation.event import check_spec
+from veltrix.domain.values import fields_of
 
 
 def newly_limited_types(event: Event, new: EventSpec) -> list[str]:
@@ -17,7 +18,7 @@ def newly_limited_types(event: Event, new: EventSpec) -> list[str]:
     old_pools = {pool.key for pool in event.spec.pools}
     return [
         old_type.key
-        for old_type in event.spec.categories
+        for old_type in event.spec.ticket_types
         if (new_type := new.ticket_type(old_type.key))
         and old_pools.intersection(new_type.pools) == set(old_type.pools) != set(new_type.pools)
     ]
@@ -28,7 +29,7 @@ def check_change(
     new: EventSpec,
     *,
     published: bool,
-    max_pools: int = limits.POOLS_PER_CATEGORY_MAX,
+    max_pools: int = limits.POOLS_PER_TICKET_TYPE_MAX,
     unordered: Collection[str] = (),
 ) -> list[Fault]:
     """Return the faults of changing `old` into `new`.
@@ -56,7 +57,7 @@ def check_change(
         for pool in old.pools
         if pool.key not in new_pool_keys
     )
-    for old_type in old.categories:
+    for old_type in old.ticket_types:
         new_type = new.ticket_type(old_type.key)
         if new_type is None:
             faults.append(Fault("categories", "category_missing", {"given": old_type.key}))
@@ -66,8 +67,9 @@ def check_change(
         if (new_type.addon_to is None) != (old_type.addon_to is None):
             faults.append(Fault(f"categories.{old_type.key}.addon_to", "published_fixed"))
         faults.extend(
-            Fault(f"categories.{old_type.key}.{name}", "published_fixed")
-            for name in ("currency", "card", "admits")
-            if getattr(new_type, name) != getattr(old_type, name)
+            Fault(f"categories.{old_type.key}.{field.stored_name}", "published_fixed")
+            for field in fields_of(TicketType)
+            if field.name in ("currency", "pass_terms", "admits")
+            and getattr(new_type, field.name) != getattr(old_type, field.name)
         )
     return faults

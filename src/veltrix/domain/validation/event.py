@@ -4,8 +4,8 @@ The HTTP API validates first, to report all faults at once. The business rules v
 the change, because only then is the event's current state known.
 
 A `Fault` has a field path, an error code and the parameters of its message: `given` is the invalid value, and
-`least` and `most` are bounds. Ticket types are stored as `categories`, and take their seats from pools of
-capacity. Tax rates and the percentages of access codes are in basis points, so 10,000 is 100%.
+`least` and `most` are bounds. Ticket types take their seats from pools of capacity. Tax rates and the
+percentages of access codes are in basis points, so 10,000 is 100%.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ from __future__ import annotations
 import errno
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from itertools import pairwise
 from zoneinfo import ZoneInfo
 
@@ -45,6 +44,7 @@ from veltrix.domain.money.refunds import check_steps
 from veltrix.domain.seats.validation import check_hall
 from veltrix.domain.slots.timetable import event_slots
 from veltrix.domain.validation.groups import check_admits
+from veltrix.domain.values import replace
 
 _KEY = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
 _LANGUAGE_TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
@@ -59,7 +59,7 @@ _INSTANT_MAX_MS = 253_402_300_799_999
 """The end of the year 9999: what ISO 8601 and RFC 3339 can write."""
 
 
-def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_CATEGORY_MAX) -> list[Fault]:
+def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_TICKET_TYPE_MAX) -> list[Fault]:
     """Return all faults of a specification; empty if it is valid."""
     return [
         *_check_identity(spec),
@@ -218,15 +218,15 @@ def _check_capacity(spec: EventSpec, max_pools: int) -> Iterator[Fault]:
                 "outside_zero_to",
                 {"given": pool.capacity, "most": limits.CAPACITY_MAX},
             )
-    if not 1 <= len(spec.categories) <= limits.CATEGORIES_MAX:
+    if not 1 <= len(spec.ticket_types) <= limits.TICKET_TYPES_MAX:
         yield Fault(
             "categories",
             "entries_out_of_range",
-            {"count": len(spec.categories), "most": limits.CATEGORIES_MAX},
+            {"count": len(spec.ticket_types), "most": limits.TICKET_TYPES_MAX},
         )
-    if len({ticket_type.key for ticket_type in spec.categories}) != len(spec.categories):
+    if len({ticket_type.key for ticket_type in spec.ticket_types}) != len(spec.ticket_types):
         yield Fault("categories", "category_twice")
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         yield from _check_ticket_type(ticket_type, pool_keys, max_pools)
 
 
@@ -253,30 +253,30 @@ def _check_ticket_type(ticket_type: TicketType, pool_keys: set[str], max_pools: 
         yield Fault(f"{path}.currency", "currency_code", {"given": ticket_type.currency})
     if ticket_type.window is not None:
         yield from _check_window(f"{path}.window", ticket_type.window)
-    if ticket_type.card is not None:
+    if ticket_type.pass_terms is not None:
         yield from _check_pass(f"{path}.card", ticket_type)
 
 
 def _check_pass(path: str, ticket_type: TicketType) -> Iterator[Fault]:
-    """Validate the terms of a multi-visit pass, which are stored as `card`."""
-    terms = ticket_type.card
+    """Validate the terms of a multi-visit pass."""
+    terms = ticket_type.pass_terms
     assert terms is not None, "only passes are checked"
     if ticket_type.addon_to is not None:
         yield Fault(path, "no_card_addon")
-    if not 1 <= terms.visits <= limits.CARD_VISITS_MAX:
+    if not 1 <= terms.visits <= limits.PASS_VISITS_MAX:
         yield Fault(
             f"{path}.visits",
             "outside_one_to",
-            {"given": terms.visits, "most": limits.CARD_VISITS_MAX},
+            {"given": terms.visits, "most": limits.PASS_VISITS_MAX},
         )
-    if not 1 <= terms.months <= limits.CARD_MONTHS_MAX:
+    if not 1 <= terms.months <= limits.PASS_MONTHS_MAX:
         yield Fault(
             f"{path}.months",
             "outside_one_to",
-            {"given": terms.months, "most": limits.CARD_MONTHS_MAX},
+            {"given": terms.months, "most": limits.PASS_MONTHS_MAX},
         )
-    if not _KEY.fullmatch(terms.ticket):
-        yield Fault(f"{path}.ticket", "invalid_key", {"given": terms.ticket})
+    if not _KEY.fullmatch(terms.visit_ticket_type):
+        yield Fault(f"{path}.ticket", "invalid_key", {"given": terms.visit_ticket_type})
 
 
 def _check_condition(path: str, question: Question, earlier: tuple[Question, ...]) -> Iterator[Fault]:
@@ -354,26 +354,26 @@ def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
 def _check_ranges(spec: EventSpec, *names: str) -> Iterator[Fault]:
     for name in names:
         setting = SETTINGS[name]
-        value = getattr(spec, name)
+        value = getattr(spec, setting.attribute)
         if value is not None and not setting.least <= value <= setting.most:
             code = "outside_one_to" if setting.least else "outside_zero_to"
             yield Fault(name, code, {"given": value, "most": setting.most})
 
 
 def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
-    main_type_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
+    main_type_keys = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None}
     if len(spec.quantity_discounts) > limits.QUANTITY_DISCOUNTS_MAX:
         yield Fault("quantity_discounts", "too_many", {"most": limits.QUANTITY_DISCOUNTS_MAX})
     for index, discount in enumerate(spec.quantity_discounts):
         path = f"quantity_discounts.{index}"
-        maximum = spec.seats_per_registration
+        maximum = spec.tickets_per_registration
         if not 1 < discount.min_tickets <= maximum:
             yield Fault(
                 f"{path}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": maximum}
             )
         if not 1 <= discount.percent <= 100:
             yield Fault(f"{path}.percent", "outside_one_to", {"given": discount.percent, "most": 100})
-        for key in discount.categories:
+        for key in discount.ticket_types:
             if key not in main_type_keys:
                 yield Fault(f"{path}.categories", "discount_category", {"given": key})
 
@@ -381,13 +381,13 @@ def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
 def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
     yield from _check_quantity_discounts(spec)
     yield from _check_ranges(spec, "seats_per_registration")
-    if spec.seats_per_person is not None and spec.seats_per_person < 1:
-        yield Fault("seats_per_person", "below_one", {"given": spec.seats_per_person})
+    if spec.tickets_per_person is not None and spec.tickets_per_person < 1:
+        yield Fault("seats_per_person", "below_one", {"given": spec.tickets_per_person})
     if (limit := spec.unpaid_limit) is not None:
         if not 1 <= (percent := limit.network_percent) <= 100:
             yield Fault("unpaid_limit.network_percent", "outside_one_to", {"given": percent, "most": 100})
-        if limit.mailbox_seats < 1:
-            yield Fault("unpaid_limit.mailbox_seats", "below_one", {"given": limit.mailbox_seats})
+        if limit.mailbox_tickets < 1:
+            yield Fault("unpaid_limit.mailbox_seats", "below_one", {"given": limit.mailbox_tickets})
     if spec.waitlist is not None and not 1 <= spec.waitlist.size <= limits.WAITLIST_MAX:
         yield Fault(
             "waitlist.size", "outside_one_to", {"given": spec.waitlist.size, "most": limits.WAITLIST_MAX}
@@ -405,7 +405,7 @@ def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
     if len({code.hash for code in spec.access_codes}) != len(spec.access_codes):
         yield Fault("access_codes", "code_twice")
     yield from _check_reminders(spec.reminders or ())
-    type_keys = {ticket_type.key for ticket_type in spec.categories}
+    type_keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for index, code in enumerate(spec.access_codes):
         if len(code.label) > limits.TEXT_MAX_CHARS:
             yield Fault(
@@ -415,7 +415,7 @@ def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
             )
         if code.uses is not None and code.uses < 1:
             yield Fault(f"access_codes.{index}.uses", "below_one", {"given": code.uses})
-        for key in code.categories:
+        for key in code.ticket_types:
             if key not in type_keys:
                 yield Fault(f"access_codes.{index}.categories", "code_category", {"given": key})
 
@@ -426,7 +426,7 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
     in_series = spec.series is not None
     if in_series and spec.needs_approval:
         yield Fault("needs_approval", "approval_in_series")
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         path = f"categories.{ticket_type.key}.needs_approval"
         if ticket_type.needs_approval and ticket_type.addon_to is not None:
             yield Fault(path, "approval_of_addon")
@@ -454,7 +454,7 @@ def _check_draw(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("draw", "draw_in_series")
     # A price step, such as regular, goes on sale `after` another, such as early bird. If the earlier step has
     # a pool of its own, it can sell out during the draw, and luck would decide the price.
-    steps = ((spec.ticket_type(later.after), later) for later in spec.categories if later.after is not None)
+    steps = ((spec.ticket_type(later.after), later) for later in spec.ticket_types if later.after is not None)
     if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):
         yield Fault("draw", "draw_price_steps")
 
@@ -486,10 +486,10 @@ def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]
 
 
 def _check_addons(spec: EventSpec) -> Iterator[Fault]:
-    main_type_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
-    if spec.categories and not main_type_keys:
+    main_type_keys = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None}
+    if spec.ticket_types and not main_type_keys:
         yield Fault("categories", "only_addons")
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         path = f"categories.{ticket_type.key}"
         for key in ticket_type.addon_to or ():
             if key not in main_type_keys:
@@ -509,7 +509,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
         yield from _check_tax_parts(path, ticket_type)
         if ticket_type.summary is not None:
             yield from check_text(f"{path}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
-    type_keys = {ticket_type.key for ticket_type in spec.categories}
+    type_keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for question in spec.form.questions:
         path = f"form.questions.{question.key}.asked_with"
         if question.asked_with and question.scope is not QuestionScope.SEAT:
@@ -560,7 +560,7 @@ def _check_codes(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("code_batches", "many_entries", {"count": len(batches), "most": limits.CODE_BATCHES_MAX})
     if len({batch.batch for batch in batches}) != len(batches):
         yield Fault("code_batches", "batch_twice")
-    type_keys = {ticket_type.key for ticket_type in spec.categories}
+    type_keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for batch in batches:
         path = f"code_batches.{batch.batch}"
         if not _KEY.fullmatch(batch.batch):
@@ -571,7 +571,7 @@ def _check_codes(spec: EventSpec) -> Iterator[Fault]:
             )
         if len(batch.effect.label) > limits.TEXT_MAX_CHARS:
             yield Fault(f"{path}.label", "too_long", {"most": limits.TEXT_MAX_CHARS})
-        for key in batch.effect.categories:
+        for key in batch.effect.ticket_types:
             if key not in type_keys:
                 yield Fault(f"{path}.categories", "not_a_category", {"given": key})
         yield from _check_code_terms(path, batch.effect)
@@ -605,7 +605,7 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
         if not _KEY.fullmatch(check_in_list.key):
             yield Fault("check_in_lists", "key_characters", {"given": check_in_list.key})
         yield from check_text(f"{path}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
-        for key in check_in_list.categories:
+        for key in check_in_list.ticket_types:
             if spec.ticket_type(key) is None:
                 yield Fault(f"{path}.categories", "not_a_category", {"given": key})
         if not 0 <= check_in_list.times <= limits.CHECK_INS_PER_TICKET_MAX:
@@ -666,15 +666,15 @@ def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
         yield Fault(f"{path}.offsets", "slot_offsets")
     if row.exclusive and spec.is_addon_row(row):
         yield Fault(f"{path}.exclusive", "slot_exclusive")
-    for key in row.categories:
+    for key in row.ticket_types:
         if spec.ticket_type(key) is None:
             yield Fault(f"{path}.categories", "not_a_category", {"given": key})
     # A row is booked with a single add-on, or with ticket types and all their later price steps.
     next_price_steps = {
-        ticket_type.key for ticket_type in spec.categories if ticket_type.after in row.categories
+        ticket_type.key for ticket_type in spec.ticket_types if ticket_type.after in row.ticket_types
     }
-    shares_addon_row = len(row.categories) > 1 and spec.is_addon_row(row)
-    if not row.categories or shares_addon_row or not next_price_steps <= set(row.categories):
+    shares_addon_row = len(row.ticket_types) > 1 and spec.is_addon_row(row)
+    if not row.ticket_types or shares_addon_row or not next_price_steps <= set(row.ticket_types):
         yield Fault(f"{path}.categories", "slot_categories")
     if (spec.days or row.day) and spec.day(row.day) is None:
         yield Fault(f"{path}.day", "not_a_day", {"given": row.day or ""})
@@ -690,7 +690,7 @@ def check_booked_slots(old: EventSpec, new: EventSpec, taken: Mapping[str, int])
 
 
 def _check_valid_days(spec: EventSpec) -> Iterator[Fault]:
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         path = f"categories.{ticket_type.key}.days"
         if ticket_type.valid_days is not None and ticket_type.addon_to is not None:
             yield Fault(path, "days_of_addon")
@@ -707,7 +707,7 @@ def _check_payment(spec: EventSpec) -> Iterator[Fault]:
         return
     if spec.holds is not None:
         yield Fault("holds", "holds_and_payment")
-    currencies = {ticket_type.currency for ticket_type in spec.categories if ticket_type.may_cost}
+    currencies = {ticket_type.currency for ticket_type in spec.ticket_types if ticket_type.may_cost}
     if len(currencies) > 1:
         yield Fault("payment", "one_currency", {"count": len(currencies)})
     if currencies and not any((spec.payment.at_door, spec.payment.transfer, spec.payment.online)):

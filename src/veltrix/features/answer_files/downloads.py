@@ -48,7 +48,7 @@ class MissingFile(msgspec.Struct):
     """A file that somebody was asked for, and has not sent."""
 
     registration: str
-    seat: int | None
+    ticket_number: int | None = msgspec.field(name="seat")
     name: str
     question: str
 
@@ -90,7 +90,7 @@ class AnswerDownloads:
         for file in filter(
             access.may_read, requested_files(event.spec.form, access.registration, personal_data)
         ):
-            matches = (file.question.key, str(file.seat or "")) == question_and_ticket
+            matches = (file.question.key, str(file.ticket_number or "")) == question_and_ticket
             if matches and (content := await self._files.read(event.organizer, file.answer)):
                 return HttpResponse(200, content, download_headers(file_name(file.answer)), _BINARY.encode())
         raise Problem("not_found")
@@ -113,7 +113,9 @@ class AnswerDownloads:
             if file.answer and await self._files.exists(event.organizer, file.answer):
                 summary.received += 1
             elif len(summary.missing) < limits.MISSING_FILES_LISTED_MAX:
-                summary.missing.append(MissingFile(registration, file.seat, file.person, file.question.key))
+                summary.missing.append(
+                    MissingFile(registration, file.ticket_number, file.person, file.question.key)
+                )
         return summary
 
     @Operation(
@@ -155,7 +157,7 @@ async def active_files(
         ):
             ticket_numbers = {None, *(ticket.number for ticket in registration.tickets())}
             for file in requested_files(event.spec.form, registration, personal_data):
-                if file.seat in ticket_numbers:
+                if file.ticket_number in ticket_numbers:
                     yield registration.id, file
 
 

@@ -1,7 +1,7 @@
 """Exports and erases the files that a person uploaded as form answers, for data protection requests.
 
 `subject` is the person. Each of its `events` lists the orders of one event that the person holds or is a
-guest in. The answer to a file question is the upload's token, and the fields named `seats` hold tickets.
+guest in.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class AnswerFileData(PersonalDataStore):
         }
         answers: list[object] = []
         for event_data in (event_data for event_data in export.events if event_data.event in forms):
-            answer_sets = [ticket.answers for ticket in event_data.seats]
+            answer_sets = [ticket.answers for ticket in event_data.tickets]
             for order in event_data.registrations:
-                answer_sets += [order.answers or {}, *(ticket.answers or {} for ticket in order.seats)]
+                answer_sets += [order.answers or {}, *(ticket.answers or {} for ticket in order.items)]
             answers += [
                 answer_set.get(key) for answer_set in answer_sets for key in forms[event_data.event].file_keys
             ]

@@ -140,7 +140,7 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
     percent: Annotated[int, Meta(ge=1, le=100)] | None = None
     # The filters that select the registrations.
     people: Annotated[dict[str, str], Meta(max_length=20)] = {}
-    category: Annotated[str, Meta(max_length=64)] = ""
+    ticket_type: Annotated[str, Meta(max_length=64)] = msgspec.field(default="", name="category")
     to: Annotated[str, Meta(max_length=64)] = ""
     message: Texts | None = None
     at_once: bool = False
@@ -179,7 +179,7 @@ class ActionProgress(DiscontinuationProgress):
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
-    seats: int | UnsetType = UNSET
+    ticket_count: int | UnsetType = msgspec.field(default=UNSET, name="seats")
     """The number of tickets that `release_unpaid` would release."""
     started: bool = msgspec.field(default=False, name="planned")
     """Whether execution has begun and the preview's report has been cleared."""
@@ -270,14 +270,14 @@ class BulkActionOperations:
         if body.action in DISCONTINUATIONS:
             is_move = body.action is Action.MOVE_TICKETS
             ticket_discontinuation.validate_discontinuation(
-                cached_event.event.spec, body.category, body.to if is_move else None
+                cached_event.event.spec, body.ticket_type, body.to if is_move else None
             )
             body.to = body.to if is_move else ""
             self._check_message(body)
             statuses = (
                 ACTIVE if await self._gateway.has_journal(cached_event.partition) else ACTIVE - UNDECIDED
             )
-            body.people = {"category": body.category, "status": ",".join(sorted(statuses))}
+            body.people = {"category": body.ticket_type, "status": ",".join(sorted(statuses))}
         if body.action is Action.CHECK_IN:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
@@ -309,7 +309,7 @@ class BulkActionOperations:
                 cached_event.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
             )
         if "," in body.people.get("category", ""):
-            await self._gateway.require_rules(cached_event.partition, Since.CATEGORY_LISTS)
+            await self._gateway.require_rules(cached_event.partition, Since.TICKET_TYPE_LISTS)
         if "slot" in body.people:
             await self._gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
         targets_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
@@ -379,7 +379,7 @@ class BulkActions:
             self._reports.reset(context)
         if params.action in DISCONTINUATIONS:
             resume_ms = await self._discontinuation.prepare(
-                context, params.category, params.people, params.message
+                context, params.ticket_type, params.people, params.message
             )
             if resume_ms is not None:
                 return At(resume_ms)
@@ -529,7 +529,7 @@ class BulkActions:
         if action in DISCONTINUATIONS:
             at_once = await self._discontinuation.can_change_at_once(event)
             plan.requests = discontinuation_requests(
-                registration, params.category, params.to, at_once=at_once
+                registration, params.ticket_type, params.to, at_once=at_once
             )
         elif action is Action.RETURN_MONEY:
             refund_options = {
@@ -554,7 +554,7 @@ class BulkActions:
             plan.requests = [(f"{path}/confirm", {})]
         else:
             # Only `CHECK_IN` is left: scan the code of each ticket that is not checked in yet.
-            sign_ticket = self._signer.ticket
+            sign_ticket = self._signer.ticket_code
             day = event.spec.current_day(self._ports.clock.now_ms())
             plan.requests = [
                 (
@@ -625,12 +625,12 @@ def _add_to_preview(
     elif not _applies(params, event, registration, day):
         return False
     elif params.action in DISCONTINUATIONS:
-        refund_minor = discontinuation_refund_minor(event, registration, params.category, params.to)
+        refund_minor = discontinuation_refund_minor(event, registration, params.ticket_type, params.to)
         progress.refund_minor = (progress.refund_minor or 0) + refund_minor
     elif params.action is Action.CONFIRM:
         progress.payments_minor = (progress.payments_minor or 0) + _due_minor(event, registration)
     elif params.action is Action.RELEASE_UNPAID:
-        progress.seats = (progress.seats or 0) + len(registration.tickets())
+        progress.ticket_count = (progress.ticket_count or 0) + len(registration.tickets())
     return True
 
 
@@ -653,7 +653,7 @@ def _applies(body: ActionBody, event: Event, registration: Registration, day: Da
     """Return whether the action would affect the registration. Check-ins are evaluated for `day`."""
     action = body.action
     if action in DISCONTINUATIONS:
-        return ticket_discontinuation.has_ticket_type(registration, body.category)
+        return ticket_discontinuation.has_ticket_type(registration, body.ticket_type)
     if action in APPLICATION_DECISIONS:
         return registration.status is RegistrationStatus.APPLIED
     if action in (Action.CANCEL, Action.RELEASE_UNPAID):

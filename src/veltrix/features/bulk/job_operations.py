@@ -105,7 +105,9 @@ class JobOut(msgspec.Struct):
     stalled_since: str | UnsetType = UNSET
     indivisible: bool | UnsetType = UNSET
     idempotency_key: str | UnsetType = UNSET
-    seats: int | UnsetType = UNSET  # the number of tickets that a `release_unpaid` job cancels
+    ticket_count: int | UnsetType = msgspec.field(
+        default=UNSET, name="seats"
+    )  # the number of tickets that a `release_unpaid` job cancels
     # The payment accounts, such as "mollie", whose statement is missing from an accounting export.
     missing_statements: list[str] | UnsetType = UNSET
 
@@ -162,7 +164,7 @@ class _PublicProgress(AccountingProgress):
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
-    seats: int | UnsetType = UNSET
+    ticket_count: int | UnsetType = msgspec.field(default=UNSET, name="seats")
 
 
 def job_created(record: Record[Job], language: str) -> Created[JobOut]:
@@ -201,7 +203,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         taxes_together=progress.taxes_together,
         open_invoices=progress.open_invoices,
         open_questions=progress.open_questions,
-        seats=progress.seats,
+        ticket_count=progress.ticket_count,
         missing_statements=progress.missing_statements,
     )
 

@@ -64,7 +64,7 @@ class ItemResult(msgspec.Struct, array_like=True):
 class ListedTicket(msgspec.Struct, omit_defaults=True):
     """A ticket of an imported row, with the name and address of its attendee if that is not the contact."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     addons: list[str] = []
     name: str = ""
     email: str = ""

@@ -3,13 +3,12 @@
 Say a workshop is called off. For the preview, the job adds up `discontinuation_refund_minor`. Once the
 organizer confirms, `TicketDiscontinuation.prepare` takes the workshop off sale and mails their message to its
 attendees. The job then sends each registration's `discontinuation_requests`, which cancel the tickets or move
-them to another type. All changes go through Veltrix's own HTTP API, which calls a ticket type `category`.
+them to another type. All changes go through Veltrix's own HTTP API.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from typing import Any, Final
 
 import msgspec
@@ -21,6 +20,7 @@ from veltrix.domain.money.repricing import reprice_ticket
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.statement import statement_of, with_changed_tickets
+from veltrix.domain.values import replace
 from veltrix.features.bulk.job_reports import ReportProgress
 from veltrix.features.messaging.message_schemas import Texts
 from veltrix.foundation.commands.gateway import CommandGateway
@@ -41,7 +41,7 @@ def validate_discontinuation(spec: EventSpec, type_key: str, target_key: str | N
     `target_key` is None if the tickets are to be cancelled instead of moved.
     """
     # Two types are of the same kind if both or neither are add-ons, and they admit equally many people.
-    kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
+    kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.ticket_types}
     if type_key not in kinds:
         raise _unknown_ticket_type("/category", type_key, kinds)
     valid_targets = [key for key, kind in kinds.items() if kind == kinds[type_key] and key != type_key]
@@ -56,7 +56,7 @@ def _unknown_ticket_type(field: str, value: str, expected: Iterable[str]) -> Pro
 def has_ticket_type(registration: Registration, type_key: str) -> bool:
     """Whether a registration has, or is waitlisted for, a ticket of this type."""
     return registration.status in ACTIVE and any(
-        ticket.category == type_key for ticket in registration.priced_units()
+        ticket.ticket_type == type_key for ticket in registration.priced_units()
     )
 
 
@@ -65,11 +65,11 @@ def discontinuation_requests(
 ) -> list[tuple[str, Any]]:
     """Return the path and body of the API requests that move a registration's tickets to the target type.
 
-    If `target_key` is empty, the requests cancel the tickets. `seat` is the API's name for a ticket number.
-    Rules before 15 cannot change the tickets `at_once`.
+    If `target_key` is empty, the requests cancel the tickets. Rules before 15 cannot change the tickets
+    `at_once`.
     """
     path = f"/v1/registrations/{registration.id}"
-    numbers = [ticket.number for ticket in registration.priced_units() if ticket.category == type_key]
+    numbers = [ticket.number for ticket in registration.priced_units() if ticket.ticket_type == type_key]
     path += "/move" if target_key else "/cancel"
     body: dict[str, Any] = {"category": target_key} if target_key else {}
     if at_once and len(numbers) > 1:
@@ -87,7 +87,7 @@ def discontinuation_refund_minor(
         return 0
     target = event.spec.ticket_type(target_key)
     items = registration.places() + registration.donations()
-    discontinued = {item.number for item in items if item.category == type_key}
+    discontinued = {item.number for item in items if item.ticket_type == type_key}
 
     def change(ticket: Ticket) -> Ticket:
         if ticket.number in discontinued and target is not None:

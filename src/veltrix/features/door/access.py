@@ -109,7 +109,7 @@ class OfflineConflict(msgspec.Struct, omit_defaults=True):
     """
 
     registration: str
-    seat: int
+    ticket_number: int = msgspec.field(name="seat")
     """The ticket number."""
     list: str
     reason: str
@@ -171,7 +171,7 @@ class ConflictOut(msgspec.Struct):
     the refusal. `first_by` and `first_at` say where and when the ticket was used before."""
 
     registration: str
-    seat: int
+    ticket_number: int = msgspec.field(name="seat")
     name: str
     list: str | None
     reason: str
@@ -606,7 +606,7 @@ class DoorAccess:
             if registration
         ]
         tickets = await self._tickets.tickets_of(registrations)
-        return {ticket.seat: ticket.name for door_tickets in tickets for ticket in door_tickets}
+        return {ticket.ticket_number: ticket.name for door_tickets in tickets for ticket in door_tickets}
 
     def _link_out(self, link: Record[DoorLink]) -> DoorLinkOut:
         value = link.value
@@ -688,8 +688,8 @@ def _conflict_out(
 ) -> ConflictOut:
     return ConflictOut(
         conflict.registration,
-        conflict.seat,
-        attendee_names.get(conflict.seat, ""),
+        conflict.ticket_number,
+        attendee_names.get(conflict.ticket_number, ""),
         conflict.list or None,
         conflict.reason,
         device_names.get(conflict.device, ""),

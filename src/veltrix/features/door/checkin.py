@@ -1,9 +1,9 @@
 """Checks a ticket in, or undoes a check-in: POST /v1/events/{event}/check-ins.
 
-A ticket's QR code is a signed claim of two numbers: the ticket number (`seat` in the API) and the holder
-version (`holder`). The version rises when the ticket is given to somebody else, which invalidates the old
-code. This module verifies the signature and submits a `CheckIn` command. The business rules then decide
-whether the ticket is admitted, and a refusal comes back as a `Problem`.
+A ticket's QR code is a signed claim of two numbers: the ticket number and the holder version (`holder`). The
+version rises when the ticket is given to somebody else, which invalidates the old code. This module verifies
+the signature and submits a `CheckIn` command. The business rules then decide whether the ticket is admitted,
+and a refusal comes back as a `Problem`.
 """
 
 from __future__ import annotations
@@ -48,8 +48,10 @@ class CheckInBody(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
-    ticket: Annotated[str, Meta(min_length=1, max_length=_SCAN_MAX_CHARS)] | UnsetType = UNSET
-    seat: TicketNumber | UnsetType = UNSET
+    ticket_code: Annotated[str, Meta(min_length=1, max_length=_SCAN_MAX_CHARS)] | UnsetType = msgspec.field(
+        default=UNSET, name="ticket"
+    )
+    ticket_number: TicketNumber | UnsetType = msgspec.field(default=UNSET, name="seat")
     holder: TicketNumber | UnsetType = UNSET
     list: Key | UnsetType | None = UNSET
     scanned_at: Annotated[str, Meta(max_length=40)] | None = None
@@ -88,9 +90,9 @@ class CheckInOperations:
             "scan_reused",
             "upgrade_in_progress",
             Refusal.EVENT_CANCELLED,
-            Refusal.UNKNOWN_SEAT,
+            Refusal.UNKNOWN_TICKET,
             Refusal.TICKET_REPLACED,
-            Refusal.PRACTICE_TICKET,
+            Refusal.TEST_MODE_TICKET,
             Refusal.NOT_CONFIRMED,
             Refusal.NOT_ON_LIST,
             Refusal.LIST_NOT_OPEN,
@@ -145,15 +147,15 @@ class CheckInOperations:
         Raises `Problem` invalid_ticket, which names the other event if the ticket is for one of the same
         organizer.
         """
-        if body.ticket is UNSET:
+        if body.ticket_code is UNSET:
             require_scope(request.key, Scope.DOOR)  # other scopes must present the ticket code
-            assert body.seat is not UNSET and body.holder is not UNSET, "checked before"
-            return TicketClaim(body.seat, body.holder)
+            assert body.ticket_number is not UNSET and body.holder is not UNSET, "checked before"
+            return TicketClaim(body.ticket_number, body.holder)
         links = self._links
-        scan = parse_scan(body.ticket)
+        scan = parse_scan(body.ticket_code)
         # A QR code may name its event. A bare ticket code does not, and then `scan.event` is empty.
         claim = (
-            await verify_ticket(links, self._queries, cached_event.event.id, scan.ticket)
+            await verify_ticket(links, self._queries, cached_event.event.id, scan.ticket_code)
             if scan.event in ("", cached_event.event.id)
             else None
         )
@@ -175,7 +177,7 @@ class CheckInOperations:
             first_versions = (1, *view.counters.holder_floors)
             if (
                 other_event.organizer == organizer
-                and links.verify_ticket(other_event.id, scan.ticket, first_versions) is not None
+                and links.verify_ticket(other_event.id, scan.ticket_code, first_versions) is not None
             ):
                 problem.members["other_event"] = OtherEvent.of(other_event, request.language)
                 break
@@ -188,8 +190,8 @@ def _validate_scan(body: CheckInBody, cached_event: CachedEvent) -> int | None:
     scanned_at_ms = None if body.scanned_at is None else parse_instant(body.scanned_at)
     if body.scanned_at is not None and scanned_at_ms is None:
         faults.append(FieldFault("/scanned_at", "no_time"))
-    if body.ticket is UNSET and (body.seat is UNSET or body.holder is UNSET):
-        faults.append(FieldFault("/ticket" if body.seat is UNSET else "/holder", "missing"))
+    if body.ticket_code is UNSET and (body.ticket_number is UNSET or body.holder is UNSET):
+        faults.append(FieldFault("/ticket" if body.ticket_number is UNSET else "/holder", "missing"))
     list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.all_check_in_lists()]
     if body.list and body.list not in list_keys:
         expected = ", ".join(list_keys) or "none, because this event has no lists"

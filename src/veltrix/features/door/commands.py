@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TypeVar
 
 from msgspec import UNSET, UnsetType
@@ -36,7 +36,8 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import statement_of
-from veltrix.features.door.sale_schemas import DoorSeatIn
+from veltrix.domain.values import replace
+from veltrix.features.door.sale_schemas import DoorTicketIn
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.formatting.email_addresses import cleaned_email
 from veltrix.formats.formatting.formats import language_of
@@ -119,7 +120,7 @@ class DoorCommands:
         self.is_replayed = decided.replayed
         return decided
 
-    async def new_order(self, tickets: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
+    async def new_order(self, tickets: Sequence[DoorTicketIn], name: str, email: str | None) -> Register:
         """Build the `Register` command for a sale.
 
         Limits per person go by a hash of the e-mail address. Without an address, the command id is hashed
@@ -136,7 +137,7 @@ class DoorCommands:
             email_spellings("/email", email)[0] if email else register_id
         )
         encrypted_person = await self.submitter.encrypt(person, event.id, register_id, spec.form.version)
-        type_keys = tuple(ticket.category for ticket in tickets)
+        type_keys = tuple(ticket.ticket_type for ticket in tickets)
         order = Register(
             person_hash,
             encrypted_person,
@@ -148,11 +149,11 @@ class DoorCommands:
         # The command has flat lists: an add-on names its ticket by index, and the time slots of the tickets
         # precede those of the add-ons. A list without any choice is left out (`UNSET`).
         addons = [(index, addon) for index, ticket in enumerate(tickets) for addon in ticket.addons]
-        order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
+        order.addons = tuple(ChosenAddOn(index, addon.ticket_type) for index, addon in addons) or UNSET
         slots = (*(ticket.slot for ticket in tickets), *(addon.slot for _, addon in addons))
-        reserved_seats = tuple(ticket.spot for ticket in tickets)
+        reserved_seats = tuple(ticket.seat for ticket in tickets)
         order.slots = slots if any(slots) else UNSET
-        order.spots = reserved_seats if any(reserved_seats) else UNSET
+        order.seats = reserved_seats if any(reserved_seats) else UNSET
         order.device = await self.device()
         if spec.payment is not None and spec.payment.at_door:
             order.payment = PaymentMethod.AT_DOOR
@@ -193,7 +194,7 @@ class DoorCommands:
             await self.submit("reverse", reversal)
         for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
             if ticket.checked_in_ms is not None:
-                with ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_SEAT):
+                with ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_TICKET):
                     await self.check_in(registration, index, list_key=None, undo=True)
         await self.submit("cancel", Cancel(registration.id))
 

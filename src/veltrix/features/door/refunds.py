@@ -74,7 +74,7 @@ class DoorRefundOperations:
             "invalid_ticket",
             "scan_reused",
             "upgrade_in_progress",
-            Refusal.UNKNOWN_SEAT,
+            Refusal.UNKNOWN_TICKET,
             Refusal.TICKET_REPLACED,
             Refusal.NOT_ON_LIST,
             Refusal.ALREADY_CHECKED_IN,
@@ -90,7 +90,7 @@ class DoorRefundOperations:
         rights = await self._access.rights(request.organizer_key)
         if not rights.may_refund:
             raise Problem("forbidden", params={"scope": "may_refund"})
-        registration, ticket = await self._find_ticket(event, body.ticket)
+        registration, ticket = await self._find_ticket(event, body.ticket_code)
         if not rights.covers_sold_tickets(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
         # A group ticket, such as a family ticket, is returned as a whole and with all add-ons.
@@ -135,11 +135,13 @@ class DoorRefundOperations:
             await _record_refunds(commands, registration, ticket_numbers, amounts)
         cash_minor, terminal_minor = amounts[MoneySource.AT_DOOR], amounts[MoneySource.TERMINAL]
         return commands.respond(
-            DoorRefundOut(registration.id, ticket.category, ticket.currency, cash_minor, terminal_minor)
+            DoorRefundOut(registration.id, ticket.ticket_type, ticket.currency, cash_minor, terminal_minor)
         )
 
     async def _find_ticket(self, event: Event, text: str) -> tuple[Registration, Ticket]:
-        number_and_holder = await verify_ticket(self._links, self._queries, event.id, parse_scan(text).ticket)
+        number_and_holder = await verify_ticket(
+            self._links, self._queries, event.id, parse_scan(text).ticket_code
+        )
         if number_and_holder is None:
             raise Problem("invalid_ticket")
         async for registration in all_registrations(self._queries, Filter(event.id)):
@@ -192,7 +194,7 @@ async def _record_refunds(
             amount_minor,
             source,
             payments=tuple(payment.id for payment in payments if payment.source is source),
-            only_seats=ticket_numbers,
+            only_tickets=ticket_numbers,
             device=await commands.device(),
         )
         await commands.submit(source, refund)

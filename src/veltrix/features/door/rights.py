@@ -9,7 +9,7 @@ from veltrix.domain.events.event import EventSpec
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.features.door.sale_schemas import DoorAddOnIn, DoorSeatIn
+from veltrix.features.door.sale_schemas import DoorAddOnIn, DoorTicketIn
 from veltrix.foundation.web.problems import Problem
 
 
@@ -22,7 +22,7 @@ class DoorRights:
     may_sell: bool = True
     may_refund: bool = True
 
-    def require_sale(self, spec: EventSpec, tickets: Iterable[DoorSeatIn]) -> None:
+    def require_sale(self, spec: EventSpec, tickets: Iterable[DoorTicketIn]) -> None:
         if not self.may_sell:
             raise Problem("forbidden", params={"scope": "may_sell"})
         if not all(self.admits(spec, [ticket, *ticket.addons]) for ticket in tickets):
@@ -34,13 +34,13 @@ class DoorRights:
         """Return whether the caller's check-in lists cover all these tickets of an existing registration."""
         return all(self.admits(spec, registration.with_addons(ticket.number)) for ticket in tickets)
 
-    def admits(self, spec: EventSpec, items: Sequence[Ticket | DoorSeatIn | DoorAddOnIn]) -> bool:
+    def admits(self, spec: EventSpec, items: Sequence[Ticket | DoorTicketIn | DoorAddOnIn]) -> bool:
         """Return whether one of the link's check-in lists covers `items`, a ticket followed by its add-ons.
 
         A list key may name a day, a row of time slots or a custom list. Cancelled tickets and days are
         covered too, because their buyers come for refunds.
         """
-        type_keys = [ticket.category for ticket in items]
+        type_keys = [ticket.ticket_type for ticket in items]
         booked_rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]
         booked_days = {row.day for row in booked_rows}
         has_entry_time = bool(items[0].slot)

@@ -1,6 +1,5 @@
 """The request and response schemas of the box office API.
 
-In these public names, a `seat` is a ticket, a `category` a ticket type and a `spot` a reserved seat.
 `scan_id` is an idempotency key chosen by the device. `at_door` means cash, and `terminal` a card payment.
 """
 
@@ -16,6 +15,7 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.features.door.ticket_list import DoorTicket
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.schemas.registration_requests import Email, Key, Name
 
 ScanId = Annotated[str, Meta(min_length=1, max_length=200)]
@@ -24,16 +24,17 @@ ScanId = Annotated[str, Meta(min_length=1, max_length=200)]
 class DoorAddOnIn(msgspec.Struct, forbid_unknown_fields=True):
     """An add-on of a ticket that the box office sells."""
 
-    category: Key
+    ticket_type: Key = msgspec.field(name="category")
     slot: Key | None = None
 
 
-class DoorSeatIn(msgspec.Struct, forbid_unknown_fields=True):
+@published_as("DoorSeatIn")
+class DoorTicketIn(msgspec.Struct, forbid_unknown_fields=True):
     """A ticket that the box office sells. By default it gets the next time slot and the best seat."""
 
-    category: Key
+    ticket_type: Key = msgspec.field(name="category")
     slot: Key | None = None
-    spot: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
+    seat: Annotated[str, Meta(min_length=1, max_length=200)] | None = msgspec.field(default=None, name="spot")
     addons: Annotated[list[DoorAddOnIn], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] = []
     # Whether this person takes a vacant place in the preceding group ticket of the same type.
     joins_group: bool | UnsetType = UNSET
@@ -43,11 +44,13 @@ class DoorSaleIn(msgspec.Struct, forbid_unknown_fields=True):
     """A basket. Without `paid_by`, the tickets are reserved. Without an address, no mail is sent."""
 
     scan_id: ScanId
-    seats: Annotated[list[DoorSeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
+    tickets: Annotated[
+        list[DoorTicketIn], Meta(min_length=1, max_length=limits.TICKETS_PER_REGISTRATION_MAX)
+    ] = msgspec.field(name="seats")
     paid_by: Literal["at_door", "terminal"] | None = None
     # The sale is refused if it would cost more than this.
     max_total_minor: (
-        Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX)] | None
+        Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR * limits.TICKETS_PER_REGISTRATION_MAX)] | None
     ) = None
     name: Name = ""
     email: Email | None = None
@@ -66,7 +69,7 @@ class DoorSaleOut(msgspec.Struct):
     paid_by: MoneySource | None
     can_undo: bool
     # Whether a ticket got another seat than the requested one.
-    other_spots: bool
+    other_seats: bool = msgspec.field(name="other_spots")
     tickets: list[DoorTicket]
     # The ticket codes; empty unless the caller may print the tickets.
     codes: list[str]
@@ -86,7 +89,7 @@ class DoorRefundIn(msgspec.Struct, forbid_unknown_fields=True):
     """A ticket that its buyer returns."""
 
     scan_id: ScanId
-    ticket: Annotated[str, Meta(min_length=1, max_length=500)]
+    ticket_code: Annotated[str, Meta(min_length=1, max_length=500)] = msgspec.field(name="ticket")
     dry_run: bool = False
 
 
@@ -94,7 +97,7 @@ class DoorRefundOut(msgspec.Struct):
     """What the buyer gets back."""
 
     registration: str
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     currency: str
     cash_minor: int
     terminal_minor: int

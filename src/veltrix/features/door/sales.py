@@ -1,7 +1,7 @@
 """Creates, reads and undoes box office sales and reservations: /v1/events/{event}/door-sales.
 
-A cashier picks tickets (`seats` in the API) on a device and takes cash or a card. The sale is stored as an
-ordinary registration, whose id is the `sale` in the path. A reservation is a sale that is paid later.
+A cashier picks tickets on a device and takes cash or a card. The sale is stored as an ordinary registration,
+whose id is the `sale` in the path. A reservation is a sale that is paid later.
 
 Devices are trusted only with their own sales. If device A reserves tickets and device B takes the money, both
 may print the tickets, but only B may undo the sale, because B has the money to hand back.
@@ -88,7 +88,7 @@ class DoorSaleOperations:
         idempotency=Idempotency.SCAN,
         example={"scan_id": "door-1-0004", "seats": [{"category": "regular"}], "paid_by": "terminal"},
         returns="The sale",
-        problems=(*SALE_PROBLEMS, Refusal.ADDON_NOT_ALLOWED, Refusal.PRICE_REFUSED, Refusal.SPOT_NOT_OFFERED),
+        problems=(*SALE_PROBLEMS, Refusal.ADDON_NOT_ALLOWED, Refusal.PRICE_REFUSED, Refusal.SEAT_NOT_OFFERED),
     )
     async def sell(
         self, request: HttpRequest, body: DoorSaleIn, cached_event: CachedEvent
@@ -185,12 +185,13 @@ class DoorSaleOperations:
         event = commands.cached_event.event
         view = await self._queries.event(event.id)
         free_by_pool = {} if view is None else {pool.key: pool.free for pool in view.pools}
-        requested = with_whole_groups(event.spec, body.seats)
+        requested = with_whole_groups(event.spec, body.tickets)
         type_keys = ticket_types_across_steps(
-            event.spec, [ticket.category for ticket in requested], self._clock.now_ms(), free_by_pool
+            event.spec, [ticket.ticket_type for ticket in requested], self._clock.now_ms(), free_by_pool
         )
         tickets = [
-            replace(ticket, category=type_key) for ticket, type_key in zip(requested, type_keys, strict=True)
+            replace(ticket, ticket_type=type_key)
+            for ticket, type_key in zip(requested, type_keys, strict=True)
         ]
         rights = await self._access.rights(commands.request.organizer_key)
         rights.require_sale(event.spec, tickets)
@@ -265,7 +266,10 @@ class DoorSaleOperations:
         if last_payment and last_payment.payment.source not in DOOR_SOURCES:
             last_payment = None
         tickets = [ticket for ticket in (await self._tickets.tickets_of([registration]))[0] if ticket.code]
-        codes = [self._signer.ticket(cached_event.event.id, ticket.seat, ticket.holder) for ticket in tickets]
+        codes = [
+            self._signer.ticket_code(cached_event.event.id, ticket.ticket_number, ticket.holder)
+            for ticket in tickets
+        ]
         paid_minor = last_payment.held_minor if last_payment else 0
         return DoorSaleOut(
             registration.id,
@@ -275,8 +279,8 @@ class DoorSaleOperations:
             paid_minor=paid_minor,
             paid_by=last_payment.payment.source if last_payment else None,
             can_undo=rights.may_undo and registration.status in SEATED and paid_minor == statement.paid_minor,
-            # `wished_spot` is set only if a ticket got another seat than the requested one.
-            other_spots=any(ticket.wished_spot for ticket in registration.tickets(with_ended=True)),
+            # `wished_seat` is set only if a ticket got another seat than the requested one.
+            other_seats=any(ticket.wished_seat for ticket in registration.tickets(with_ended=True)),
             tickets=tickets,
             codes=codes if rights.may_print else [],
         )
@@ -291,10 +295,10 @@ def offered_sources(spec: EventSpec) -> tuple[MoneySource, ...]:
 
 def _ticket_type_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
     """Yield a fault for each unknown or hidden ticket type. Hidden types are not sold at the door."""
-    offered = [ticket_type.key for ticket_type in spec.categories if not ticket_type.hidden]
-    for index, ticket in enumerate(body.seats):
-        addons = {f"/addons/{number}": addon.category for number, addon in enumerate(ticket.addons)}
-        for path, key in ({"": ticket.category} | addons).items():
+    offered = [ticket_type.key for ticket_type in spec.ticket_types if not ticket_type.hidden]
+    for index, ticket in enumerate(body.tickets):
+        addons = {f"/addons/{number}": addon.ticket_type for number, addon in enumerate(ticket.addons)}
+        for path, key in ({"": ticket.ticket_type} | addons).items():
             if key not in offered:
                 pointer = f"/seats/{index}{path}/category"
                 yield FieldFault(pointer, "wrong_value", {"expected": ", ".join(offered)})

@@ -1,7 +1,7 @@
 """Reports the box office's takings and open reservations: GET /v1/events/{event}/door-summary.
 
 The totals come from the accounting journal, in which a `Charge` records an amount billed for a ticket and an
-`Entry` a movement of money. Their `seat` fields are ticket numbers, and `category` is a ticket type.
+`Entry` a movement of money.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class DoorSummaryOperations:
         # Bring the journal up to date, so that the totals include the latest sales.
         await catch_up(self._journal, for_console=key.is_member)
         addons_and_donations = {
-            ticket_type.key for ticket_type in event.spec.categories if not ticket_type.is_for_people
+            ticket_type.key for ticket_type in event.spec.ticket_types if not ticket_type.is_for_people
         }
         sees_all_devices = has_scope(key, Scope.READ)
         ticket_numbers = set[int]()
@@ -60,8 +60,8 @@ class DoorSummaryOperations:
         async for journal_row in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
             row = journal_row.row
             if isinstance(row, Charge):
-                if row.category not in addons_and_donations:
-                    ticket_numbers.add(row.seat)
+                if row.ticket_type not in addons_and_donations:
+                    ticket_numbers.add(row.ticket_number)
             elif (
                 row.kind in CASH_SIGNS
                 and row.source in DOOR_SOURCES
@@ -94,7 +94,7 @@ def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTot
         yield DoorTotal(
             *(first_row.device, day, first_row.currency, source, kind, format_timestamp(first_row.at_ms)),
             orders=len({entry.order for entry in entries}),
-            tickets=len(ticket_numbers & {entry.to_seat or entry.from_seat for entry in entries}),
+            tickets=len(ticket_numbers & {entry.to_ticket or entry.from_ticket for entry in entries}),
             amount_minor=CASH_SIGNS[kind] * sum(entry.amount_minor for entry in entries),
         )
 

@@ -73,11 +73,11 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     is a course, which is sold only as a whole.
     """
 
-    seat: int  # the ticket number
+    ticket_number: int = msgspec.field(name="seat")  # the ticket number
     holder: int
     registration: str
     status: str
-    category: str  # the key of the ticket type
+    ticket_type: str = msgspec.field(name="category")  # the key of the ticket type
     name: str = ""
     code: str = ""
     addons: list[str] = []
@@ -91,7 +91,7 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     check_ins: list[CheckInsOut] = []
     slot: str = ""
     addon_slots: list[str] = []
-    spot: str = ""  # the reserved seat
+    seat: str = msgspec.field(default="", name="spot")  # the reserved seat
     unanswered: list[str] = []
     group: int = 0
 
@@ -359,20 +359,20 @@ def _registration_tickets(
     unanswered = unanswered_by_ticket(event.spec.form, registration, decrypted) if decrypted else {}
     for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
         status = _ticket_status(registration, ticket)
-        door_ticket = DoorTicket(ticket.number, ticket.holder, registration.id, status, ticket.category)
+        door_ticket = DoorTicket(ticket.number, ticket.holder, registration.id, status, ticket.ticket_type)
         if decrypted is not None and status in ("valid", "unpaid"):
             attendee = attendee_out(registration, index, decrypted)
             door_ticket.name = attendee.name if attendee else ""
-            code = signer.ticket(registration.event, ticket.number, ticket.holder)
+            code = signer.ticket_code(registration.event, ticket.number, ticket.holder)
             # The device gets only a hash, with which it can recognize a ticket code but not produce one.
             door_ticket.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]
             door_ticket.addons = [
                 type_key
                 for type_key in registration.admitted_to(ticket.number)
-                if type_key != ticket.category
+                if type_key != ticket.ticket_type
             ]
             addons = active_addons(registration, ticket.number)
-            door_ticket.slot, door_ticket.spot = ticket.slot or "", registration.seat_of(ticket) or ""
+            door_ticket.slot, door_ticket.seat = ticket.slot or "", registration.seat_of(ticket) or ""
             door_ticket.addon_slots = [addon.slot for addon in addons if addon.slot and addon.has_place]
             door_ticket.due_minor, door_ticket.cash_minor, door_ticket.currency = (
                 due_minor,

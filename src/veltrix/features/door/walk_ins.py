@@ -21,7 +21,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import statement_of
 from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.commands import DoorCommands
-from veltrix.features.door.sale_schemas import DoorSeatIn
+from veltrix.features.door.sale_schemas import DoorTicketIn
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.settings import LiveSettings
@@ -49,13 +49,13 @@ SALE_PROBLEMS: Final = (
     Refusal.EVENT_CANCELLED,
     Refusal.EVENT_ENDED,
     Refusal.NOT_OPEN,
-    Refusal.UNKNOWN_CATEGORY,
-    Refusal.CATEGORY_NOT_ON_SALE,
+    Refusal.UNKNOWN_TICKET_TYPE,
+    Refusal.TICKET_TYPE_NOT_ON_SALE,
     Refusal.NOT_ON_LIST,
     Refusal.PARTY_TOO_LARGE,
     Refusal.SLOT_NOT_OFFERED,
     Refusal.ALREADY_REGISTERED,
-    Refusal.SEATS_PER_PERSON,
+    Refusal.TICKETS_PER_PERSON,
     Refusal.PAYMENT_REFUSED,
     Refusal.FULL,
 )
@@ -69,17 +69,19 @@ class WalkInBody(msgspec.Struct, forbid_unknown_fields=True):
     that was recorded for it.
     """
 
-    category: Key  # the ticket type
+    ticket_type: Key = msgspec.field(name="category")  # the ticket type
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     name: Name = ""
     email: Email | None = None
     paid: bool = False
     list: Key | None = None  # the check-in list
     undo: bool = False
-    count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    count: Annotated[int, Meta(ge=1, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
     # The type of each ticket, if the price rises within the sale: ("early", "regular") when one early-bird
     # ticket is left for two people.
-    steps: Annotated[tuple[Key, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
+    steps: Annotated[tuple[Key, ...], Meta(max_length=limits.TICKETS_PER_REGISTRATION_MAX)] | UnsetType = (
+        UNSET
+    )
 
 
 class WalkInOperations:
@@ -122,7 +124,7 @@ class WalkInOperations:
         rights = await self._access.rights(request.organizer_key)
         # A type that admits several people, such as a family ticket, becomes one ticket for each person.
         tickets = with_whole_groups(
-            cached_event.event.spec, map(DoorSeatIn, body.steps or (body.category,) * body.count)
+            cached_event.event.spec, map(DoorTicketIn, body.steps or (body.ticket_type,) * body.count)
         )
         rights.require_sale(cached_event.event.spec, tickets)
         if body.undo:
@@ -141,13 +143,13 @@ class WalkInOperations:
         faults = list(buyer_faults(body.scan_id, body.name, body.email, self._settings))
         offered = [
             ticket_type.key
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
             if ticket_type.is_for_people and not ticket_type.hidden
         ]
-        if body.category not in offered:
+        if body.ticket_type not in offered:
             faults.append(FieldFault("/category", "wrong_value", {"expected": ", ".join(offered)}))
         if body.steps is not UNSET:
-            steps = [step.key for step in price_steps(spec, body.category)]
+            steps = [step.key for step in price_steps(spec, body.ticket_type)]
             if len(body.steps) != body.count or not set(body.steps) <= set(steps):
                 faults.append(
                     FieldFault("/steps", "wrong_value", {"expected": f"{body.count} × {', '.join(steps)}"})

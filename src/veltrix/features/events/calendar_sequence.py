@@ -7,11 +7,10 @@ instead. `services/notification/mail/calendar.py` explains the numbering.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.slots.schedule import party_schedule
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.formatting.ical import calendar_periods
 from veltrix.foundation.commands.event_cache import CachedEvent
@@ -25,8 +24,8 @@ async def latest_sequence(queries: Queries, cached_event: CachedEvent) -> int:
     head = await queries.head(cached_event.partition)
     view = await queries.event(cached_event.event.id)
     # Restoring a backup sets the fact numbers back, but also skips a range of ticket numbers. Adding the size
-    # of that range (`seats_skipped`) keeps SEQUENCE rising.
-    return 0 if head is None or view is None else head.next_seq - 1 + view.counters.seats_skipped
+    # of that range (`tickets_skipped`) keeps SEQUENCE rising.
+    return 0 if head is None or view is None else head.next_seq - 1 + view.counters.tickets_skipped
 
 
 def calendar_entries(

@@ -52,7 +52,7 @@ class CodeBody(msgspec.Struct, forbid_unknown_fields=True):
 class CodePrice(msgspec.Struct):
     """A category that the code applies to, and its price with the code."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     price: Price
 
 
@@ -60,8 +60,8 @@ class CodeOut(msgspec.Struct):
     """The categories that a code applies to. `seats_left`: how many more seats it can be used for; null is
     unlimited."""
 
-    categories: list[CodePrice]
-    seats_left: int | None
+    ticket_types: list[CodePrice] = msgspec.field(name="categories")
+    tickets_left: int | None = msgspec.field(name="seats_left")
 
 
 class AccessCodeOperations:
@@ -135,7 +135,7 @@ class AccessCodeOperations:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
         prices = []
         locked = locked_ticket_types(cached_event.event.spec)
-        for ticket_type in cached_event.event.spec.categories:
+        for ticket_type in cached_event.event.spec.ticket_types:
             needs_code = ticket_type.hidden or ticket_type.key in locked
             if code.unlocks((ticket_type.key,)) if needs_code else code.applies_to((ticket_type.key,)):
                 prices.append(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import replace
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -13,6 +12,7 @@ import msgspec
 from veltrix.domain.events.event import SETTINGS, Event, EventSpec
 from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.foundation.schemas.access_codes import CodeBatchIn
 from veltrix.foundation.schemas.draws import editable_draw
@@ -36,7 +36,7 @@ def copy_request_body(
     `codes` maps access code ids to replacement texts. A code with neither a stored text nor a replacement is
     omitted. Cancelled days are omitted too.
     """
-    body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
+    body = {name: event[name] for name in EventIn.__struct_encode_fields__ if name in event}
     body["draw"] = editable_draw(body.get("draw"))
     for name in _OMITTED_IF_UNSET:
         if not body.get(name):
@@ -51,7 +51,8 @@ def copy_request_body(
         for ticket_type in body["categories"]
     ]
     batches = [
-        {name: batch[name] for name in CodeBatchIn.__struct_fields__} for batch in event["code_batches"]
+        {name: batch[name] for name in CodeBatchIn.__struct_encode_fields__}
+        for batch in event["code_batches"]
     ]
     access_codes = [
         {name: code[name] for name in _ACCESS_CODE_FIELDS} | {"code": text}

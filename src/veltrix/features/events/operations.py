@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -43,6 +42,7 @@ from veltrix.domain.validation.event import (
     check_sold_days,
     check_spec,
 )
+from veltrix.domain.values import replace
 from veltrix.features.events.plausibility import check_plausible
 from veltrix.features.events.visible_events import visible_events
 from veltrix.formats.encoding.encryption import KeyedHashes
@@ -53,15 +53,8 @@ from veltrix.foundation.commands.feature_interfaces import EventRecords, HelperL
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.foundation.schemas.event_parsing import faults_in_body, parse_event_spec
-from veltrix.foundation.schemas.events import (
-    EventIn,
-    EventOut,
-    EventPage,
-    Seats,
-    editable_fields,
-    event_out,
-    seats_out,
-)
+from veltrix.foundation.schemas.events import EventIn, EventOut, EventPage, editable_fields, event_out
+from veltrix.foundation.schemas.seat_counts import Seats, seats_out
 from veltrix.foundation.schemas.slots import SlotList, SlotLists
 from veltrix.foundation.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.foundation.web.authentication import has_scope
@@ -464,7 +457,7 @@ class EventOperations:
         limited = newly_limited_types(view.event, spec)
         if not limited or (head := await self._queries.head(view.partition)) is None:
             return [], UNSET
-        orders = Filter(view.event.id, ACTIVE, category=",".join(limited))
+        orders = Filter(view.event.id, ACTIVE, ticket_type=",".join(limited))
         return [] if await self._queries.registrations(orders, after=-1, limit=1) else limited, head.next_seq
 
     @_status_operation("open", "Open or reopen registration", Refusal.EVENT_POSTPONED)

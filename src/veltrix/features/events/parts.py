@@ -14,10 +14,11 @@ import msgspec
 
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.events.operations import EventOperations
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.schemas.access_codes import CODE_ID_CHARS, AccessCodeIn, AccessCodeOut
-from veltrix.foundation.schemas.events import CategoryIn, CategoryOut, EventOut, QuestionIn, QuestionOut
+from veltrix.foundation.schemas.events import EventOut, QuestionIn, QuestionOut, TicketTypeIn, TicketTypeOut
 from veltrix.foundation.web.form_merging import merge_patch
 from veltrix.foundation.web.operations import EVENTS, BodySchema, Idempotency, Operation
 from veltrix.foundation.web.problems import Problem
@@ -122,8 +123,8 @@ _TICKET_TYPES: Final = _EditableList(
     id_field="key",
     path_parameter="category",
     noun="ticket type",
-    request_type=CategoryIn,
-    response_type=CategoryOut,
+    request_type=TicketTypeIn,
+    response_type=TicketTypeOut,
     example={"key": "reduced", "price": {"amount_minor": 1500}},
 )
 _CODES: Final = _EditableList(
@@ -147,10 +148,11 @@ _QUESTIONS: Final = _EditableList(
 _BY_FIELD: Final = {part.field: part for part in (_TICKET_TYPES, _CODES, _QUESTIONS)}
 
 
-class CategoryList(msgspec.Struct):
+@published_as("CategoryList")
+class TicketTypeList(msgspec.Struct):
     """An event's ticket types, including the hidden ones."""
 
-    items: list[CategoryOut]
+    items: list[TicketTypeOut]
     next_cursor: str | None = None
 
 
@@ -180,8 +182,8 @@ class EventPartOperations:
         return json_response(entry, 201, [*response.headers, (b"location", location)])
 
     @_TICKET_TYPES.list_operation("listCategories")
-    async def list_ticket_types(self, request: HttpRequest, _cached_event: CachedEvent) -> CategoryList:
-        return CategoryList((await self._read_event(request)).categories)
+    async def list_ticket_types(self, request: HttpRequest, _cached_event: CachedEvent) -> TicketTypeList:
+        return TicketTypeList((await self._read_event(request)).ticket_types)
 
     @_CODES.list_operation("listAccessCodes")
     async def list_codes(self, request: HttpRequest, _cached_event: CachedEvent) -> AccessCodeList:

@@ -42,8 +42,13 @@ def _find_likely_mistakes(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     is_online = (
         spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE and not spec.sells_passes
     )
-    if is_online and spec.payment and spec.payment.at_door and any(item.may_cost for item in spec.categories):
+    if (
+        is_online
+        and spec.payment
+        and spec.payment.at_door
+        and any(item.may_cost for item in spec.ticket_types)
+    ):
         yield FieldFault("/payment/at_door", "no_door")
-    for index, ticket_type in enumerate(spec.categories):
+    for index, ticket_type in enumerate(spec.ticket_types):
         if ticket_type.currency not in MINOR_DIGITS:
             yield FieldFault(f"/categories/{index}/price/currency", "no_currency")

@@ -1,4 +1,4 @@
-"""Publishes which reserved seats (`spots` in the API) are taken, cached for a second per event."""
+"""Publishes which reserved seats are taken, cached for a second per event."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.seats.hall import Hall, hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.features.events.operations import can_read_as_organizer
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import EVENTS, Operation
@@ -26,10 +27,11 @@ from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
-SPOTS_FRESH_S: Final = 1.0
+SEATS_FRESH_S: Final = 1.0
 
 
-class SpotsOut(msgspec.Struct):
+@published_as("SpotsOut")
+class SeatAvailabilityOut(msgspec.Struct):
     """A seating plan, and which of its seats are taken."""
 
     hall: str | None
@@ -83,15 +85,15 @@ class SeatAvailability:
         returns="The seating plan",
         problems=("unknown_event",),
     )
-    async def read(self, request: HttpRequest) -> SpotsOut:
+    async def read(self, request: HttpRequest) -> SeatAvailabilityOut:
         request.query()  # rejects any query parameter
         event = (await self._event_cache.find(request.params["event"])).event
         if not can_read_as_organizer(request.key, event):
             if event.status is EventStatus.DRAFT:
                 raise Problem("unknown_event")
             if event.spec.invited_only and event.spec.hides_details:
-                return SpotsOut(None, "")  # the plan could reveal the venue
-        return SpotsOut(event.spec.hall, (await self._snapshot(event)).bitmap)
+                return SeatAvailabilityOut(None, "")  # the plan could reveal the venue
+        return SeatAvailabilityOut(event.spec.hall, (await self._snapshot(event)).bitmap)
 
     async def taken(self, event: Event) -> frozenset[str]:
         return (await self._snapshot(event)).taken
@@ -125,5 +127,5 @@ class SeatAvailability:
         async with entry.lock:
             if entry.snapshot is None or entry.snapshot.until_s <= now_s:
                 taken = frozenset(await self._queries.taken_seats(event.id))
-                entry.snapshot = _Snapshot(hall, taken, self._clock.monotonic_s() + SPOTS_FRESH_S)
+                entry.snapshot = _Snapshot(hall, taken, self._clock.monotonic_s() + SEATS_FRESH_S)
             return entry.snapshot

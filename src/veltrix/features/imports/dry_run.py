@@ -1,7 +1,6 @@
 """Simulates an import by applying the real registration rules to an in-memory copy of the event.
 
-Capacity, waitlist and per-person limits therefore apply, but nothing is stored. In a request, `seats` are the
-tickets and `category` is a ticket type.
+Capacity, waitlist and per-person limits therefore apply, but nothing is stored.
 """
 
 from __future__ import annotations
@@ -103,8 +102,8 @@ class DryRun:
             self._event_state.people[row.person] = await self._load_person(row.person)
         event = self._cached_event.event
         now_ms = self._clock.now_ms()
-        request = replace(request, seats=with_whole_groups(event.spec, request.seats))
-        type_keys = tuple(ticket.category for ticket in request.seats)
+        request = replace(request, tickets=with_whole_groups(event.spec, request.tickets))
+        type_keys = tuple(ticket.ticket_type for ticket in request.tickets)
         body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, source=Source.IMPORT)
         body.arrangement = arrangement
         add_ticket_choices(request, body)

@@ -171,14 +171,13 @@ class DuplicateFinder:
         originals += [("", order) for order in registrations if order.status in ACTIVE]
         if not originals:
             return []
-        # `box` is the encrypted personal data, which contains the name.
-        contacts = await decrypt_payloads(self._ports.vault, event, [order.box for _, order in originals])
+        contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for _, order in originals])
         current_by_id = {registration.id: registration for registration in registrations}
         existing = [
             _ExistingRegistration(
                 command=command,
                 name=None if contact is None else name_key(contact.name),
-                ticket_types=tuple(sorted(ticket.category for ticket in original.tickets_and_donations())),
+                ticket_types=tuple(sorted(ticket.ticket_type for ticket in original.tickets_and_donations())),
                 registration=current_by_id.get(original.id)
                 or await queries.registration(original.id)
                 or original,

@@ -144,7 +144,7 @@ def build_read_options(
     """
     hall = hall_of(spec)
     return ReadOptions(
-        {ticket_type.key: list(ticket_type.title.values.values()) for ticket_type in spec.categories},
+        {ticket_type.key: list(ticket_type.title.values.values()) for ticket_type in spec.ticket_types},
         [
             ImportQuestion(
                 question.key,
@@ -161,28 +161,28 @@ def build_read_options(
         unknown_columns,
         addons={
             ticket_type.key: list(ticket_type.addon_to)
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
             if ticket_type.addon_to is not None
         },
         prices={
             ticket_type.key: Decimal(ticket_type.price_minor).scaleb(
                 -MINOR_DIGITS.get(ticket_type.currency, 2)
             )
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
         },
         starts=spec.planned_start[:10],  # YYYY-MM-DD
         dates=dates,
-        seats_max=spec.seats_per_registration,
-        spots=list(hall.seats) if hall else [],  # the seats of the seating plan
+        tickets_max=spec.tickets_per_registration,
+        seats=list(hall.seats) if hall else [],  # the seats of the seating plan
         slots={
             ticket_type.key: {
                 slot.key: local_time(slot.planned_start_ms, spec.time_zone)[:16]  # without seconds
                 for slot in event_slots(spec, ticket_type.key)
             }
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
         },
         place_fields=place_fields(spec),
-        open_prices=[kind.key for kind in spec.categories if kind.minimum_minor is not None],
+        open_prices=[kind.key for kind in spec.ticket_types if kind.minimum_minor is not None],
         file_fields=[f"answers.{key}" for key in spec.form.file_keys],
     )
 
@@ -226,7 +226,7 @@ async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOption
 
 async def read_plan_file(isolation: Isolation, raw: bytes, columns: dict[str, str]) -> FilePlan:
     """Read a seating plan in a separate process. Raises `Problem` if that exceeds a limit."""
-    options = ReadOptions(categories={}, questions=[], rows_max=limits.HALL_CELLS_MAX, columns=columns)
+    options = ReadOptions(ticket_types={}, questions=[], rows_max=limits.HALL_CELLS_MAX, columns=columns)
     with await _run_isolated(isolation, read_seating_plan, raw, options) as output:
         return msgspec.json.decode(output.read(), type=FilePlan)
 
@@ -246,7 +246,7 @@ async def _run_isolated(isolation: Isolation, task: Task, raw: bytes, options: R
 
 def _import_row(line: bytes) -> ImportRow:
     parsed = _row_decoder.decode(line)
-    row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_categories)
+    row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_ticket_types)
     row.registration, row.is_inactive = parsed.registration, parsed.ended
     row.arrangement, row.warnings = parsed.arrangement, list(map(_field_fault, parsed.warnings))
     row.amount_paid = parsed.amount_paid

@@ -63,7 +63,7 @@ from veltrix.ports.registration import Ports
 
 UPLOAD_PREFIX: Final = "upl_"
 _UPLOAD_MEDIA_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
-# The fields to which a column can be mapped at any event. "categories" are ticket types.
+# The fields to which a column can be mapped at any event.
 _FIELDS: Final = (
     *(
         "name",
@@ -119,7 +119,7 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
         dict[Annotated[str, Meta(pattern="^[A-Z]{1,3}$")], Annotated[str, Meta(max_length=80)]],
         Meta(min_length=1, max_length=limits.SPREADSHEET_COLUMNS_MAX),
     ]
-    category: Annotated[str, Meta(max_length=64)] = ""
+    ticket_type: Annotated[str, Meta(max_length=64)] = msgspec.field(default="", name="category")
     again: bool = False
     dates: DayMonth | UnsetType = UNSET
     incomplete: bool | UnsetType = UNSET
@@ -378,9 +378,9 @@ class ImportJobs:
         raw = b"".join([part async for part in self._files.read(context.organizer, upload.file)])
         cached_event = await self._event_cache.latest(context.event)
         read_options = build_read_options(cached_event.event.spec, self._settings.current.import_max_rows)
-        read_options.columns, read_options.category, read_options.dates = (
+        read_options.columns, read_options.ticket_type, read_options.dates = (
             params.columns,
-            params.category,
+            params.ticket_type,
             params.dates or "",
         )
         read_options.tickets = params.tickets or {}
@@ -402,7 +402,7 @@ class ImportJobs:
         return await self._importer.may_map_statuses(await self._event_cache.find(event.id))
 
     async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
-        has_prices = any(ticket_type.price_minor for ticket_type in event.spec.categories)
+        has_prices = any(ticket_type.price_minor for ticket_type in event.spec.ticket_types)
         # An arrangement, such as "paid elsewhere", matters only if tickets cost money or need confirming.
         may_arrange = (has_prices or event.spec.holds is not None) and await self._supports_arrangements(
             event
@@ -440,17 +440,17 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
         elif mapped.count(field) > 1:
             yield FieldFault(f"/columns/{column}", "twice")
     main_type_keys = [
-        ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is None
+        ticket_type.key for ticket_type in event.spec.ticket_types if ticket_type.addon_to is None
     ]
-    if body.category and body.category not in main_type_keys:
+    if body.ticket_type and body.ticket_type not in main_type_keys:
         yield FieldFault("/category", "wrong_value", {"expected": ", ".join(main_type_keys)})
-    all_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
+    all_type_keys = [ticket_type.key for ticket_type in event.spec.ticket_types]
     if not set((body.tickets or {}).values()) <= {"", *all_type_keys}:
         yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(all_type_keys)})
     for name in ("name", "email"):
         if name not in present_fields(mapped):
             yield FieldFault(f"/{name}", "not_chosen")
-    if "categories" not in mapped and not body.category and len(main_type_keys) > 1:
+    if "categories" not in mapped and not body.ticket_type and len(main_type_keys) > 1:
         yield FieldFault("/category", "not_chosen")
     date_fields = {
         f"answers.{question.key}"

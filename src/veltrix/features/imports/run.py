@@ -6,8 +6,6 @@ for every row. A dry run simulates the commands instead.
 
 Row 7 of an import with the idempotency key "abc" gets the key "abc/7". A repeated key returns the stored
 result, so an interrupted import can be run again from the start.
-
-In request bodies, `seats` are tickets, `category` is a ticket type and `spot` is a reserved seat.
 """
 
 from __future__ import annotations
@@ -15,7 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 import msgspec
@@ -29,6 +27,7 @@ from veltrix.domain.orders.registration import Arrangement, Registration, Regist
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
+from veltrix.domain.values import replace
 from veltrix.features.bulk.job_reports import ListedPerson, ListedTicket
 from veltrix.features.imports.dry_run import DryRun
 from veltrix.features.imports.duplicates import DuplicateFinder, RowIdentity
@@ -114,7 +113,7 @@ class _ValidatedRow:
 
 
 class _PreviewTicket(msgspec.Struct):
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     addons: list[str] = []
     attendee: dict[str, str | None] | None = None
 
@@ -123,7 +122,7 @@ class _PreviewBody(msgspec.Struct):
     """What a preview shows of a row, which may be invalid."""
 
     contact: dict[str, str | None]
-    seats: list[_PreviewTicket] = []
+    tickets: list[_PreviewTicket] = msgspec.field(default_factory=list, name="seats")
     metadata: dict[str, object] = {}
 
 
@@ -139,8 +138,8 @@ def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
         return name[:_PREVIEW_MAX_CHARS], email[:_PREVIEW_MAX_CHARS]
 
     tickets = [
-        ListedTicket(ticket.category[:_PREVIEW_MAX_CHARS], ticket.addons, *name_and_email(ticket.attendee))
-        for ticket in body.seats[: limits.SEATS_PER_REGISTRATION_MAX]
+        ListedTicket(ticket.ticket_type[:_PREVIEW_MAX_CHARS], ticket.addons, *name_and_email(ticket.attendee))
+        for ticket in body.tickets[: limits.TICKETS_PER_REGISTRATION_MAX]
     ]
     amount = str(body.metadata.get(AMOUNT_KEY, ""))
     return ListedPerson(*name_and_email(body.contact), tickets, row.arrangement or None, amount)
@@ -280,12 +279,12 @@ class ImportRun:
         """
         body, file = row.body(), self._import_list.file
         if row.registration or (file and file.product == OWN_PRODUCT):
-            type_keys = [ticket.category for ticket in body.seats]
+            type_keys = [ticket.ticket_type for ticket in body.tickets]
             for index, group_start in enumerate(
                 group_start_indexes(self._cached_event.event.spec, type_keys)
             ):
                 if index != group_start:
-                    body.seats[index].joins_group = body.seats[index].answers_later = True
+                    body.tickets[index].joins_group = body.tickets[index].answers_later = True
         return body
 
     async def _validate_rows(self) -> list[_ValidatedRow]:
@@ -314,7 +313,9 @@ class ImportRun:
                     person=self._cached_event.hashes.person(email),
                     name=name_key(body.contact.name),
                     ticket_types=tuple(
-                        sorted(ticket.category for ticket in with_whole_groups(spec, validated.body.seats))
+                        sorted(
+                            ticket.ticket_type for ticket in with_whole_groups(spec, validated.body.tickets)
+                        )
                     ),
                     command=self._submitter.command_id(self._request_of(row), self._cached_event),
                     order=str(body.metadata.get(ORDER_KEY, "")),
@@ -339,11 +340,11 @@ class ImportRun:
         spec = self._cached_event.event.spec
         ticket_types = (
             spec.ticket_type(key)
-            for ticket in body.seats
-            for key in (ticket.category, *(ticket.addons or ()))
+            for ticket in body.tickets
+            for key in (ticket.ticket_type, *(ticket.addons or ()))
         )
         needs_payment_or_hold = spec.holds is not None or any(
-            priced and priced.price_minor for priced in (*ticket_types, *body.seats)
+            priced and priced.price_minor for priced in (*ticket_types, *body.tickets)
         )
         return (body.arrangement or row.arrangement or UNSET) if needs_payment_or_hold else UNSET
 
@@ -353,18 +354,20 @@ class ImportRun:
         if not self._options.allow_missing_answers or version != form.version:
             return []
         spec = self._cached_event.event.spec
-        chosen = [spec.without_donations((ticket.category, *(ticket.addons or ()))) for ticket in body.seats]
-        faults = check_answers(form, body.answers, [ticket.answers or {} for ticket in body.seats], chosen)
+        chosen = [
+            spec.without_donations((ticket.ticket_type, *(ticket.addons or ()))) for ticket in body.tickets
+        ]
+        faults = check_answers(form, body.answers, [ticket.answers or {} for ticket in body.tickets], chosen)
         return [fault for fault in faults if fault.code in UNANSWERED]
 
     def _missing_slots(self, body: RegisterBody) -> list[FieldFault]:
         """A warning if a ticket needs a time slot, and its row names none."""
         spec = self._cached_event.event.spec
-        for index, ticket in enumerate(body.seats):
-            if ticket.slot or (ticket_type := spec.ticket_type(ticket.category)) is None:
+        for index, ticket in enumerate(body.tickets):
+            if ticket.slot or (ticket_type := spec.ticket_type(ticket.ticket_type)) is None:
                 continue
             # A slot will be assigned automatically, which deserves a warning only if there is a choice.
-            if sum(slots.count for slots in spec.slot_rows if ticket_type.key in slots.categories) > 1:
+            if sum(slots.count for slots in spec.slot_rows if ticket_type.key in slots.ticket_types) > 1:
                 return [FieldFault(f"/seats/{index}/slot", "slot_assigned")]
             # A ticket that is valid on no day admits only through its add-ons.
             if ticket_type.valid_days == () and not (ticket.timed_addons or ticket.addons):
@@ -373,16 +376,18 @@ class ImportRun:
 
     def _replaced_seat_warnings(self, registration: Registration) -> list[FieldFault]:
         """A warning if tickets got other seats than their row names."""
-        seats = [
-            ticket.spot
+        tickets = [
+            ticket.seat
             for ticket in registration.tickets(with_ended=True)
-            if ticket.wished_spot and ticket.spot
+            if ticket.wished_seat and ticket.seat
         ]
-        if not seats:
+        if not tickets:
             return []
         return [
             FieldFault(
-                "/spot", "spot_replaced", {"given": reserved_seats_label(seats, self._http_request.language)}
+                "/spot",
+                "spot_replaced",
+                {"given": reserved_seats_label(tickets, self._http_request.language)},
             )
         ]
 
@@ -444,7 +449,7 @@ class ImportRun:
             )
             event = self._cached_event.event
             requested_seats = [
-                ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot
+                ticket.seat for row in rows if row.body for ticket in row.body.tickets if ticket.seat
             ]
             if requested_seats and (hall := hall_of(event.spec)):
                 # Keep rows that name no seat from taking a seat that a later row asks for.
@@ -511,7 +516,7 @@ class ImportRun:
         if self._options.dry_run:
             report.person = _listed_person(validated)
         if report.result == "accepted" and validated.body is not None:
-            tickets = validated.body.seats
+            tickets = validated.body.tickets
             attendee_emails = {
                 ticket.attendee.email
                 for ticket in tickets
@@ -545,7 +550,7 @@ class ImportRun:
             self._seat_planner.fill_seat_requests(envelope.body)
         if row.source.amount_paid and self._supports_partial_payments:
             # Record what was paid outside Veltrix, in minor units: 12.50 euros become 1250.
-            digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
+            digits = MINOR_DIGITS.get(cached_event.event.spec.ticket_types[0].currency, 2)
             envelope.body.covered_minor = min(
                 int(row.source.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR
             )
@@ -619,7 +624,7 @@ class ImportRun:
     def _unknown_ticket_type_report(self, row: ImportRow) -> RowReport:
         ticket_types = [
             ticket_type
-            for ticket_type in self._cached_event.event.spec.categories
+            for ticket_type in self._cached_event.event.spec.ticket_types
             if ticket_type.addon_to is None
         ]
         expected = ", ".join(
@@ -627,7 +632,7 @@ class ImportRun:
         )
         return self._refusal_report(
             row,
-            Refusal.UNKNOWN_CATEGORY,
+            Refusal.UNKNOWN_TICKET_TYPE,
             [
                 FieldFault("/seats/0/category", "no_category", {"given": unknown_text, "expected": expected})
                 for unknown_text in dict.fromkeys(row.unknown_ticket_types)

@@ -20,15 +20,15 @@ class SeatPlanner:
         self._occupancy = Occupancy(hall, taken_or_named)
 
     def fill_seat_requests(self, register: Register) -> None:
-        """Fill the gaps in `register.spots`, the requested seats, with seats that no row requests.
+        """Fill the gaps in `register.seats`, the requested seats, with seats that no row requests.
 
         If too few such seats remain, the gaps are left to automatic seating, so that earlier rows still get
         in first.
         """
-        requested_seats = list(register.spots or [None] * len(register.categories))
+        requested_seats = list(register.seats or [None] * len(register.ticket_types))
         pool_by_ticket = {
             index: pool
-            for index, key in enumerate(register.categories)
+            for index, key in enumerate(register.ticket_types)
             if not requested_seats[index]
             and (pool := self._occupancy.hall.pool_of(self._spec.ticket_type(key)))
         }
@@ -36,7 +36,7 @@ class SeatPlanner:
         if pools and self._occupancy.has_room_for(pools):
             # `group_starts` identifies the group of each ticket by the index of the group's first ticket.
             group_starts = group_start_indexes(
-                self._spec, (register.categories[index] for index in pool_by_ticket)
+                self._spec, (register.ticket_types[index] for index in pool_by_ticket)
             )
             seats = self._occupancy.choose(
                 pools, near=list(filter(None, requested_seats)), group_ids=group_starts
@@ -44,4 +44,4 @@ class SeatPlanner:
             self._occupancy.take(seats)
             for index, seat in zip(pool_by_ticket, seats, strict=True):
                 requested_seats[index] = seat
-            register.spots = tuple(requested_seats)
+            register.seats = tuple(requested_seats)

@@ -1,12 +1,11 @@
 """The API operation that adds a ticket to an existing registration.
 
 Organizers can add any ticket. Invited guests, who authenticate with their registration's link, can add only
-the companions that their invitation allows. The API calls tickets `seats` and a ticket type `category`.
+the companions that their invitation allows.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Annotated
 
 import msgspec
@@ -14,6 +13,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain.commands import AddTicket
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 from veltrix.features.invitations.links import InvitationLinks
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations, change_operation, check_access_code
@@ -26,7 +26,7 @@ from veltrix.foundation.web.requests import HttpRequest, JsonResponse
 class TicketBody(msgspec.Struct, forbid_unknown_fields=True):
     """Add a ticket of this category."""
 
-    category: Annotated[str, Meta(min_length=1, max_length=64)]
+    ticket_type: Annotated[str, Meta(min_length=1, max_length=64)] = msgspec.field(name="category")
     slot: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
 
 
@@ -42,15 +42,15 @@ class AddedTickets:
         "sent to the contact again. A link can only add the companions that its invitation allows.",
         Audience.CONTACT,
         {"category": "regular"},
-        Refusal.UNKNOWN_CATEGORY,
+        Refusal.UNKNOWN_TICKET_TYPE,
         Refusal.SLOT_NOT_OFFERED,
-        Refusal.SEATS_PER_PERSON,
+        Refusal.TICKETS_PER_PERSON,
         Refusal.FULL,
         Refusal.EVENT_ENDED,
         Refusal.NOT_OPEN,
         Refusal.WINDOW_NOT_OPEN_YET,
         Refusal.WINDOW_OVER,
-        Refusal.CATEGORY_NOT_ON_SALE,
+        Refusal.TICKET_TYPE_NOT_ON_SALE,
         Refusal.ACCESS_CODE_INVALID,
         Refusal.PARTY_TOO_LARGE,
         Refusal.ORGANIZER_MUST_CHANGE,
@@ -60,15 +60,15 @@ class AddedTickets:
     async def add_ticket(
         self, request: HttpRequest, body: TicketBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        command = replace(await self.command(access, body.category), slot=body.slot)
+        command = replace(await self.command(access, body.ticket_type), slot=body.slot)
         return await self._registrations.submit_action(request, "seats", access, command, body)
 
-    async def command(self, access: RegistrationAccess, category: str) -> AddTicket:
+    async def command(self, access: RegistrationAccess, ticket_type: str) -> AddTicket:
         """Build the `AddTicket` command. Raises `Problem` if the caller uses a link and has no invitation."""
         if access.link is None:
-            return AddTicket(access.registration.id, category)
+            return AddTicket(access.registration.id, ticket_type)
         allowance = await self._invitations.allowance(access.cached_event.event, access.registration)
         if allowance is None:
             raise Problem("organizers_only")
-        check_access_code(access, category)
-        return AddTicket(access.registration.id, category, allowance)
+        check_access_code(access, ticket_type)
+        return AddTicket(access.registration.id, ticket_type, allowance)

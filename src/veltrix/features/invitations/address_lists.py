@@ -48,7 +48,7 @@ def read_people(text: str) -> Iterator[PastedPerson]:
     text = text.replace("\r\n", "\n").translate(_TO_ASCII)
     text = _QUOTED_CELL.sub(lambda cell: cell[0].replace("\n", " "), text)
     lines = _WRAPPED_NAME.sub(r"\1 ", _REPEATED_LINK.sub(r"\1", text)).split("\n")
-    matcher = HeadingMatcher(ReadOptions(categories={}, questions=[], rows_max=len(lines)))
+    matcher = HeadingMatcher(ReadOptions(ticket_types={}, questions=[], rows_max=len(lines)))
     candidates = (
         index for index, line in enumerate(lines) if "@" not in line and _MAY_BE_HEADINGS.search(line)
     )

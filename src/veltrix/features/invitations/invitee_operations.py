@@ -56,7 +56,7 @@ class InviteeOperations:
             Refusal.INVITATION_USED,
             Refusal.EVENT_CANCELLED,
             Refusal.ORGANIZER_MUST_CHANGE,
-            Refusal.SEAT_CHECKED_IN,
+            Refusal.TICKET_CHECKED_IN,
             Refusal.VERSION_CONFLICT,
         ),
     )

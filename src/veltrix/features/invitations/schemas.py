@@ -87,7 +87,7 @@ class InvitationsIn(msgspec.Struct, forbid_unknown_fields=True):
         ),
     ] = None
     companions: Annotated[
-        int, Meta(ge=0, lt=limits.SEATS_PER_REGISTRATION_MAX, description="How many people each may bring")
+        int, Meta(ge=0, lt=limits.TICKETS_PER_REGISTRATION_MAX, description="How many people each may bring")
     ] = 0
     locale: Annotated[
         Locale | None, Meta(description="The language of mails to `addresses`. Default: the event's")

@@ -302,7 +302,7 @@ class InvitationSender:
                 card,
                 [line for line in message.splitlines() if line.strip() and not change.headline],
                 invitation.host,
-                fmt.money(prices[0], spec.categories[0].currency) if any(prices) else "",
+                fmt.money(prices[0], spec.ticket_types[0].currency) if any(prices) else "",
                 len(prices) > 1,
                 companions_allowed(event, invitation),
                 _deadline(spec, invitation, fmt),
@@ -328,7 +328,7 @@ def _prices(spec: EventSpec, now_ms: int) -> list[int]:
     return sorted(
         {
             ticket_type.price_minor
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
             if ticket_type.addon_to is None
             and ticket_type.admits
             and not (ticket_type.hidden or ticket_type.key in locked or _is_over(ticket_type.window, now_ms))

@@ -213,7 +213,7 @@ class InvitationStore:
 def companions_allowed(event: Event, invitation: Invitation) -> int:
     """Return the invitation's number of companions, capped by the event's ticket limits."""
     spec = event.spec
-    max_tickets = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    max_tickets = min(spec.tickets_per_registration, spec.tickets_per_person or spec.tickets_per_registration)
     return min(invitation.companions, max_tickets - 1)
 
 

@@ -77,7 +77,7 @@ def cash_lines(entries: Iterable[tuple[CashEntry, CashDetails]]) -> list[CashLin
     payments: dict[str, CashLine] = {}
     for (row, entry, _), details in sorted(entries, key=lambda pair: _sort_key(pair[0].row)):
         amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor
-        paid = {(row.event, entry.to_seat)} if entry.kind is EntryKind.PAYMENT else set()
+        paid = {(row.event, entry.to_ticket)} if entry.kind is EntryKind.PAYMENT else set()
         share = CashLine(row, entry, details, amount_minor, [entry.order], {row.registration}, paid)
         # A reversal joins the line of the payment that it undoes. Any other share joins the line with the
         # same kind, id and day, or starts that line.

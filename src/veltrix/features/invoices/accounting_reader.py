@@ -217,9 +217,8 @@ class BooksReader:
         assert snapshot is not None, "only facts about a registration have rows"
         current = await queries.registration(snapshot.id) or snapshot
         buyer = await find_buyer(queries, current, order)
-        # `box` is the encrypted personal data, which contains the name.
         event_id, payload = (
-            (snapshot.event, snapshot.box) if buyer is None else (buyer.registration.event, buyer.box)
+            (snapshot.event, snapshot.payload) if buyer is None else (buyer.registration.event, buyer.payload)
         )
         (person,) = await decrypt_payloads(self._ports.vault, event_id, [payload])
         return snapshot, Buyer("" if person is None else person.name, payment_reference(snapshot, order))

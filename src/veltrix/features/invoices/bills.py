@@ -12,7 +12,6 @@ transferred ticket's invoice line to the recipient's registration. Their invoice
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -51,6 +50,7 @@ from veltrix.domain.rules.billing import (
 from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.invoices import is_billable
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 from veltrix.features.invoices import bills_legacy
 from veltrix.features.invoices.content import invoice_request_deadline_ms
 from veltrix.features.invoices.order_parts import OrderFinder, OrderParts, Part
@@ -149,7 +149,7 @@ class Bill:
 
     def has_wrong_vat(self) -> bool:
         """Return whether the open invoices have the charged amounts, but at other rates."""
-        all_types = {line.category for line in self.lines}
+        all_types = {line.ticket_type for line in self.lines}
         return not self._differs(self._charges) and self._differs(self._charges, all_types)
 
     def is_only_rebooked(self) -> bool:
@@ -219,13 +219,16 @@ class Bill:
     def has_current_service_dates(self) -> bool:
         """Whether the open invoices still have the right service dates. The event may have been moved."""
         starts, ends = self._service_time()
-        # A line's `seats` are ticket numbers. A line for another occurrence has its own `day`; the other
-        # lines use the invoice's dates. Cancellation fees (`kept`) are ignored.
+        # A line for another occurrence has its own `day`; the other lines use the invoice's dates.
+        # Cancellation fees (`kept`) are ignored.
         day_by_ticket = {
-            number: line.day for line in self.lines for number in line.seats if line.day and not line.kept
+            number: line.day
+            for line in self.lines
+            for number in line.ticket_numbers
+            if line.day and not line.kept
         }
         return self.invoice is not None and all(
-            line.day == day_by_ticket.get(line.seats[0], starts[:_DATE_CHARS])
+            line.day == day_by_ticket.get(line.ticket_numbers[0], starts[:_DATE_CHARS])
             if line.day
             else (invoice.starts, invoice.ends) == (starts, ends)
             and not (invoice.undated and self.cached_event.event.spec.has_date())
@@ -249,11 +252,8 @@ class Bill:
             invoice.title == title.best(invoice.language) for invoice in self.open_invoices
         )
 
-    def command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
-        """Build the command that cancels the open invoice and invoices the current charges.
-
-        `box` holds the encrypted names and addresses.
-        """
+    def command(self, prefix: str, language: str, payload: EncryptedPayload) -> IssueInvoice:
+        """Build the command that cancels the open invoice and invoices the current charges."""
         _, others = self._compute_charges(language, by_old_rules=not self.has_journal)
         payment_deadlines_ms = [
             part.registration.hold_deadline_ms
@@ -264,7 +264,7 @@ class Bill:
             self.registration.id,
             prefix,
             language,
-            box,
+            payload,
             others=others.lines or UNSET,
             others_paid_minor=others.paid_minor or UNSET,
             elsewhere=self._split_off_tickets or UNSET,
@@ -275,13 +275,13 @@ class Bill:
             else UNSET,
         )
 
-    def reissue_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
+    def reissue_command(self, prefix: str, language: str, payload: EncryptedPayload) -> IssueInvoice:
         """Build the command for an invoice with a new recipient or address.
 
         Unlike `command`, it repeats the lines of tickets that were transferred under the old rules. If the
         old rules still apply, they add these lines themselves.
         """
-        command = self.command(prefix, language, box)
+        command = self.command(prefix, language, payload)
         repeated = self._legacy_transferred_charges.lines if self.has_journal else ()
         return replace(
             command,
@@ -349,7 +349,7 @@ class Bill:
         event = part.cached_event.event
         return replace(
             line,
-            seats=tuple(part.numbers[number] for number in line.seats),
+            ticket_numbers=tuple(part.numbers[number] for number in line.ticket_numbers),
             day=UNSET if event.id == self.cached_event.event.id else event.spec.planned_start[:_DATE_CHARS],
             undated=(Fix.UNKNOWN_TIMES in self._fixes and not event.spec.has_date()) or UNSET,
             event=event.id if self.has_journal else UNSET,

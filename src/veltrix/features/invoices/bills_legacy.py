@@ -3,15 +3,14 @@
 `bills.py` needs this for old data, and for events that still run on such a version. An order can span several
 registrations, its `parts`. One of them, the billing registration, stores the invoice.
 
-For example, Ada has an invoice for tickets 1 and 2 (a line's `seats`), and transfers ticket 2 to Bob. The old
-rules "split off" its line: they stored a copy, marked `received`, as the first document of Bob's new
-registration. If ticket 2 is cancelled later, Bob's registration issues the credit note to Ada.
+For example, Ada has an invoice for tickets 1 and 2, and transfers ticket 2 to Bob. The old rules "split off"
+its line: they stored a copy, marked `received`, as the first document of Bob's new registration. If ticket 2
+is cancelled later, Bob's registration issues the credit note to Ada.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -27,6 +26,7 @@ from veltrix.domain.rules.billing import invoices_of, open_invoice
 from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.bridge.invoices import lines_by_old_rules
 from veltrix.domain.rules.lookup import payment_of
+from veltrix.domain.values import replace
 from veltrix.features.invoices.order_parts import OrderParts, Part
 
 
@@ -61,9 +61,13 @@ def _with_own_invoice_lines(part: Part, invoice: Invoice | None) -> Registration
         return part.registration
     local_numbers = {number: local for local, number in part.numbers.items()}
     lines = tuple(
-        replace(line, seats=numbers, day=UNSET)
+        replace(line, ticket_numbers=numbers, day=UNSET)
         for line in invoice.lines
-        if (numbers := tuple(local_numbers[number] for number in line.seats if number in local_numbers))
+        if (
+            numbers := tuple(
+                local_numbers[number] for number in line.ticket_numbers if number in local_numbers
+            )
+        )
     )
     return replace(part.registration, invoices=(replace(invoice, lines=lines),))
 
@@ -105,7 +109,7 @@ def charges_to_repeat(invoice: Invoice | None, parts: OrderParts) -> InvoiceChar
     repeats.
     """
     lines = () if invoice is None else invoice.lines
-    invoiced = {number for line in lines for number in line.seats}
+    invoiced = {number for line in lines for number in line.ticket_numbers}
     uncorrected = invoiced.intersection(split_off_tickets(parts)) - corrected_tickets(parts)
     receivers = [part.registration for part, numbers in _receivers(parts) if numbers & uncorrected]
     paid_minor = sum(payment_of(registration).paid_minor for registration in receivers)

@@ -1,7 +1,7 @@
 """Defines and decrypts the texts of an invoice, and derives values to display.
 
 An invoice is stored in two halves. `Invoice` has its number, dates and amounts. `InvoiceTexts` has the names,
-addresses and notes, and is encrypted in `Invoice.box` because it is personal data.
+addresses and notes, and is encrypted in `Invoice.payload` because it is personal data.
 
 If the buyer requests an invoice at checkout, the texts are encrypted before the order exists, and wait in
 `Registration.invoice_wish`. Ticket numbers and payment details are unknown then, so they are filled in
@@ -233,9 +233,9 @@ async def read_requested_invoice(vault: Vault, registration: Registration) -> In
     invoice_request = registration.invoice_wish
     if invoice_request is UNSET:
         return None
-    keys = await vault.keys([invoice_request.box.key_id])
+    keys = await vault.keys([invoice_request.payload.key_id])
     return _with_order_details(
-        _decrypt_texts(invoice_request.box, registration.event, keys.get(invoice_request.box.key_id)),
+        _decrypt_texts(invoice_request.payload, registration.event, keys.get(invoice_request.payload.key_id)),
         registration,
     )
 
@@ -244,7 +244,9 @@ def _invoice_payloads(registration: Registration) -> list[EncryptedPayload | Non
     """Return the encrypted payload of each invoice: its own, or else that of the previous invoice."""
     payloads: list[EncryptedPayload | None] = []
     for invoice in registration.invoices or ():
-        payloads.append(invoice.box if invoice.box is not UNSET else payloads[-1] if payloads else None)
+        payloads.append(
+            invoice.payload if invoice.payload is not UNSET else payloads[-1] if payloads else None
+        )
     return payloads
 
 
@@ -283,7 +285,7 @@ def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
         return 0
     return sum(
         (line.price_minor - (line.price_minor if line.worth_minor is UNSET else line.worth_minor))
-        * len(line.seats)
+        * len(line.ticket_numbers)
         for line in invoice.lines
     )
 

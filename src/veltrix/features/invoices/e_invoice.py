@@ -111,17 +111,19 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
 def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
     """Return an XML element for each invoice line.
 
-    A line's `seats` are its ticket numbers. The unit code `C62` means one item.
+    The unit code `C62` means one item.
     """
     items = []
     for line_number, (line, net_minor) in enumerate(
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
     ):
         net = _amount(net_minor, invoice.currency)
-        count = str(len(line.seats))
+        count = str(len(line.ticket_numbers))
         title = title_of(line, texts, invoice.language)
         names = ", ".join(
-            texts.names[ticket_number] for ticket_number in line.seats if ticket_number in texts.names
+            texts.names[ticket_number]
+            for ticket_number in line.ticket_numbers
+            if ticket_number in texts.names
         )
         items.append(
             _node(

@@ -152,13 +152,15 @@ class InvoiceService:
         )
 
     async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
-        """Decrypt the buyer's personal data (`box`), or the holder's if no buyer was recorded.
+        """Decrypt the buyer's personal data, or the holder's if no buyer was recorded.
 
         Return None if the person was erased.
         """
         contact = await find_buyer(self._ports.queries, registration, bill.order)
         event_id, encrypted_person = (
-            (contact.registration.event, contact.box) if contact else (registration.event, registration.box)
+            (contact.registration.event, contact.payload)
+            if contact
+            else (registration.event, registration.payload)
         )
         (person,) = await decrypt_payloads(self._ports.vault, event_id, [encrypted_person])
         return person
@@ -320,7 +322,7 @@ class InvoiceService:
         buyer = body.invoice or Buyer()
         prices = ordered_prices_minor(event.spec, register, self._ports.clock.now_ms())
         currency = next(
-            (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.may_cost), ""
+            (ticket_type.currency for ticket_type in event.spec.ticket_types if ticket_type.may_cost), ""
         )
         faults = list(
             _address_faults("/invoice", buyer, details, (currency, occurrence_count * sum(prices)), locale)
@@ -333,7 +335,7 @@ class InvoiceService:
         texts.at_door = event.spec.payment is not None and event.spec.payment.at_door
         texts.any_day = event.spec.sells_passes
         texts.paid_on = PAID_ON_ISSUE if details.receipts else ""
-        for ticket in body.seats:
+        for ticket in body.tickets:
             texts.places.append((ticket.attendee or body.contact).name.strip())
         prefix = await self.prefixes.for_new_invoice(event)
         # The invoice gets its own encryption key, from the reserve of keys created in advance.
@@ -496,7 +498,10 @@ def _repeats_open_invoice(
         return False
     may_correct_texts = by_organizer or len(bill.documents) < limits.INVOICES_BY_BUYER_MAX
     # An invoice from the checkout names the attendees of several dates only at the first.
-    printed, tickets = previous_texts.names, {number for line in bill.invoiced_lines for number in line.seats}
+    printed, tickets = (
+        previous_texts.names,
+        {number for line in bill.invoiced_lines for number in line.ticket_numbers},
+    )
     has_current_names = all(
         name == printed[number] if number in printed else name in printed.values()
         for number, name in texts.names.items()
@@ -505,7 +510,7 @@ def _repeats_open_invoice(
     if may_correct_texts and not (has_current_names and bill.has_current_titles()):
         return False
     invoiced, charged = (
-        {(line.category, line.price_minor, line.tax_bp) for line in lines if line.price_minor}
+        {(line.ticket_type, line.price_minor, line.tax_bp) for line in lines if line.price_minor}
         for lines in (bill.invoiced_lines, bill.lines)
     )
     return not by_organizer or (_seller_texts(previous_texts) == _seller_texts(texts) and invoiced == charged)

@@ -213,12 +213,14 @@ class _InvoiceLayout:
         return [words["item"], words["count"], words["price"], words["amount"]]
 
     def _row(self, line: InvoiceLine) -> dict[str, Any]:
-        """Return the table row for a line of identical tickets, whose numbers are in `line.seats`."""
-        names = [self._content.names[ticket] for ticket in line.seats if ticket in self._content.names]
-        numeric_cells = [str(len(line.seats)), self._amount(line.price_minor)]
+        """Return the table row for a line of identical tickets."""
+        names = [
+            self._content.names[ticket] for ticket in line.ticket_numbers if ticket in self._content.names
+        ]
+        numeric_cells = [str(len(line.ticket_numbers)), self._amount(line.price_minor)]
         if self._has_vat:
             numeric_cells.append(self._percent(line.tax_bp))
-        numeric_cells.append(self._amount(line.price_minor * len(line.seats)))
+        numeric_cells.append(self._amount(line.price_minor * len(line.ticket_numbers)))
         title = title_of(line, self._content, self._invoice.language)
         return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numeric_cells}
 

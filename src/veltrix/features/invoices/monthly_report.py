@@ -62,7 +62,7 @@ class ReportDocument(NamedTuple):
         return {
             (line.event or self.event.id, number % INVOICE_DATE_OFFSET)
             for line in self.invoice.lines
-            for number in line.seats
+            for number in line.ticket_numbers
         }
 
     def signed(self, amount_minor: int) -> int:

@@ -90,7 +90,7 @@ class InvoiceOut(msgspec.Struct):
     lacks_address: bool
     outdated: bool  # the invoice no longer matches the order, and awaits its correction
     order: str
-    practice: bool
+    test_mode: bool = msgspec.field(name="practice")
     unreadable: bool
     valid: bool
 
@@ -332,7 +332,7 @@ def _invoice_out(bill: Bill, document: OrderDocument, retention_years: int, toda
         lacks_address=is_current and texts is not None and lacks_address(invoice, texts),
         outdated=is_outdated,
         order=bill.order,
-        practice=invoice.is_test_mode,
+        test_mode=invoice.is_test_mode,
         unreadable=texts is None and not invoice.is_test_mode and today <= kept_until,
         valid=is_current,
     )

@@ -210,9 +210,9 @@ def _invoice_ticket_numbers(
     invoice = open_invoice(billing, order)
     invoiced_lines = () if invoice is None else other_lines(invoice, billing)
     # An invoice from before version 9 of the business rules keeps its smaller spacing. Its lines for other
-    # registrations name no event, and have low ticket numbers (`seats`).
+    # registrations name no event, and have low ticket numbers.
     uses_legacy_spacing = any(
-        not line.event and line.seats[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
+        not line.event and line.ticket_numbers[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
     )
     spacing = LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
     # Offset 0 is reserved for the billing registration. Unless that is the first root, all trees move up.

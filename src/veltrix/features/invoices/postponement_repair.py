@@ -82,5 +82,5 @@ class PostponementRepair:
         """Whether the key of a requested invoice is gone, although the buyer was not erased."""
         if not order.invoice_wish or order.status is RegistrationStatus.CANCELLED:
             return False
-        keys = await self._ports.vault.keys([order.invoice_wish.box.key_id, order.box.key_id])
-        return bool(keys.get(order.box.key_id)) and not keys.get(order.invoice_wish.box.key_id)
+        keys = await self._ports.vault.keys([order.invoice_wish.payload.key_id, order.payload.key_id])
+        return bool(keys.get(order.payload.key_id)) and not keys.get(order.invoice_wish.payload.key_id)

@@ -158,7 +158,7 @@ class InvoiceReconciler:
                 invoice_payload(bill.registration, last_document),
             )
         elif invoice_request is not UNSET and bill.is_requested_invoice_due():
-            command = bill.command(invoice_request.prefix, invoice_request.language, invoice_request.box)
+            command = bill.command(invoice_request.prefix, invoice_request.language, invoice_request.payload)
         else:
             # Nothing can be issued yet, as when a payment is outstanding. Give up only on a first invoice
             # whose deadline has passed.

@@ -88,7 +88,7 @@ class InvoiceKeyRetention:
         """Destroy the key of a requested but unissued invoice when its buyer is erased."""
         if registration.invoice_wish is not UNSET:
             cached_event = await self._event_cache.latest(registration.event)
-            await self.destroy(cached_event, registration.invoice_wish.box.key_id)
+            await self.destroy(cached_event, registration.invoice_wish.payload.key_id)
 
     async def _destroy_unless_needed(self, record: Record[InvoiceKeyRecord]) -> None:
         """Destroy an expired key unless a later document still needs it."""
@@ -129,7 +129,7 @@ class InvoiceKeyRetention:
         registration = await self._ports.queries.registration(registration_id)
         if registration is None:
             return 0
-        if registration.invoice_wish and registration.invoice_wish.box.key_id == key_id:
+        if registration.invoice_wish and registration.invoice_wish.payload.key_id == key_id:
             return self._request_due_ms((await self._event_cache.latest(registration.event)).event)
         years = self._settings.current.invoice_years
         ends_ms = [

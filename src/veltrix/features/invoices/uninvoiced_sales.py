@@ -1,9 +1,9 @@
 """Derives sales by VAT rate from the journal, for the monthly accounting of orders without an invoice.
 
 The journal records charges, and entries that move money between accounts called pots. Money assigned to a
-ticket (`seat` in journal rows) is a sale at that ticket's rates until it is refunded, whichever pot holds it.
-Money that never paid for anything, such as an overpayment, is not a sale. Rows are applied one fact at a
-time, and later facts never alter earlier results.
+ticket is a sale at that ticket's rates until it is refunded, whichever pot holds it. Money that never paid
+for anything, such as an overpayment, is not a sale. Rows are applied one fact at a time, and later facts
+never alter earlier results.
 
 Closed months are computed again, so changes to this module must not alter the results for existing rows.
 """
@@ -79,8 +79,10 @@ class SalesAccumulator:
 
     def apply(self, registration: str, charges: Sequence[Charge], entries: Sequence[Entry]) -> list[Sale]:
         """Apply the journal rows of one fact, and return the resulting changes in sales."""
-        numbers = {charge.seat for charge in charges}
-        numbers.update(number for entry in entries for number in (entry.from_seat, entry.to_seat) if number)
+        numbers = {charge.ticket_number for charge in charges}
+        numbers.update(
+            number for entry in entries for number in (entry.from_ticket, entry.to_ticket) if number
+        )
         tickets = {number: self._tickets.setdefault((registration, number), _Ticket()) for number in numbers}
         changes = Counter[tuple[str, int]]()
         for ticket in tickets.values():
@@ -102,13 +104,13 @@ def _apply_charges(tickets: dict[int, _Ticket], charges: Sequence[Charge]) -> No
     """
     changes = Counter[tuple[int, str, str, Pot]]()
     for charge in charges:
-        changes[charge.seat, charge.order, charge.category, charge.pot] += charge.amount_minor
+        changes[charge.ticket_number, charge.order, charge.ticket_type, charge.pot] += charge.amount_minor
     tickets_to_reweight = {key[0] for key, change_minor in changes.items() if not change_minor}
     for charge in charges:
-        ticket = tickets[charge.seat]
+        ticket = tickets[charge.ticket_number]
         ticket.charged[charge.tax_bp] = ticket.charged.get(charge.tax_bp, 0) + charge.amount_minor
         if charge.amount_minor > 0 and (charge.pot is Pot.PRICE or charge.tax_bp not in ticket.weights):
-            tickets_to_reweight.add(charge.seat)
+            tickets_to_reweight.add(charge.ticket_number)
     for number in tickets_to_reweight:
         ticket = tickets[number]
         ticket.weights = {
@@ -120,10 +122,10 @@ def _apply_charges(tickets: dict[int, _Ticket], charges: Sequence[Charge]) -> No
 
 def _apply_entries(tickets: dict[int, _Ticket], entries: Sequence[Entry]) -> None:
     for entry in entries:
-        if entry.from_seat:
-            tickets[entry.from_seat].money_of(entry.order).add(entry.from_pot, -entry.amount_minor)
-        if entry.to_seat:
-            money = tickets[entry.to_seat].money_of(entry.order)
+        if entry.from_ticket:
+            tickets[entry.from_ticket].money_of(entry.order).add(entry.from_pot, -entry.amount_minor)
+        if entry.to_ticket:
+            money = tickets[entry.to_ticket].money_of(entry.order)
             money.add(entry.to_pot, entry.amount_minor)
             if entry.kind is EntryKind.PAYMENT and entry.to_pot not in _PRICE_AND_FEE_POTS:
                 money.late_minor += entry.amount_minor

@@ -3,7 +3,7 @@
 The journal records every change of a charge and every movement of money, while the account holds the current
 totals. Each process checks the registrations for which it has just stored rows, and reports mismatches in a
 metric and the log. `veltrix audit` is the complete check, which also covers money in transit between
-registrations. The stored field `seat` is a ticket number.
+registrations.
 """
 
 from __future__ import annotations
@@ -93,9 +93,9 @@ def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
     sums = Sums()
     for row in rows:
         if isinstance(row, Charge):
-            sums["", row.order, row.seat, row.pot] += row.amount_minor
+            sums["", row.order, row.ticket_number, row.pot] += row.amount_minor
             continue
-        for pot, ticket_number, sign in ((row.from_pot, row.from_seat, -1), (row.to_pot, row.to_seat, 1)):
+        for pot, ticket_number, sign in ((row.from_pot, row.from_ticket, -1), (row.to_pot, row.to_ticket, 1)):
             if pot not in POTS_OUTSIDE_ACCOUNT:
                 sums[row.payment, row.order, ticket_number, pot] += sign * row.amount_minor
     return sums
@@ -111,7 +111,7 @@ def sums_of_account(registration: Registration) -> Sums:
         account = derive_account(registration, lambda _ticket: rates_of(None))
     account = account.without_test_payments()
     for charge in account.charges:
-        sums["", charge.order, charge.seat, charge.pot] += charge.amount_minor
+        sums["", charge.order, charge.ticket_number, charge.pot] += charge.amount_minor
     for funds in account.funds:
-        sums[funds.payment, funds.order, funds.seat, funds.pot] += funds.amount_minor
+        sums[funds.payment, funds.order, funds.ticket_number, funds.pot] += funds.amount_minor
     return sums

@@ -112,9 +112,9 @@ class _Page:
         return self._event_settings[event]
 
     def set_event_settings(self, event: str, spec: EventSpec) -> None:
-        rates = {ticket_type.key: rates_of(ticket_type) for ticket_type in spec.categories}
+        rates = {ticket_type.key: rates_of(ticket_type) for ticket_type in spec.ticket_types}
         currency = next(
-            (ticket_type.currency for ticket_type in spec.categories if ticket_type.price_minor), ""
+            (ticket_type.currency for ticket_type in spec.ticket_types if ticket_type.price_minor), ""
         )
         self._event_settings[event] = _EventSettings(
             spec.time_zone, spec.series.id if spec.series else "", currency, rates
@@ -212,12 +212,12 @@ def _account_after(registration: Registration, before: Account, settings: _Event
     if registration.account is not UNSET:
         return registration.account
     # The key is (ticket number, ticket type), so a ticket that changes its type gets that type's rates.
-    charged_rates = {(charge.seat, charge.category): charge.rates for charge in before.charges}
+    charged_rates = {(charge.ticket_number, charge.ticket_type): charge.rates for charge in before.charges}
 
     def rates(ticket: Ticket) -> Rates:
         return (
-            charged_rates.get((ticket.number, ticket.category))
-            or settings.rates.get(ticket.category)
+            charged_rates.get((ticket.number, ticket.ticket_type))
+            or settings.rates.get(ticket.ticket_type)
             or rates_of(None)
         )
 

@@ -1,7 +1,6 @@
 """The API response bodies for orders and for the journal, which records charges and movements of money.
 
-In these public names, `seat` is a ticket's number and `category` its ticket type. Amounts ending in `_minor`
-are in minor units such as cents, and `tax_bp` is a VAT rate in basis points.
+Amounts ending in `_minor` are in minor units such as cents, and `tax_bp` is a VAT rate in basis points.
 """
 
 from __future__ import annotations
@@ -23,8 +22,8 @@ from veltrix.ports.journal import JournalRow
 class JournalChargeOut(msgspec.Struct):
     """A change to an order's charge for a seat. A negative amount lowers it."""
 
-    seat: int
-    category: str
+    ticket_number: int = msgspec.field(name="seat")
+    ticket_type: str = msgspec.field(name="category")
     pot: Pot
     tax_bp: int
 
@@ -38,9 +37,9 @@ class JournalEntryOut(msgspec.Struct):
     source: MoneySource
     refund: str | None
     from_pot: Pot
-    from_seat: int | None
+    from_ticket: int | None = msgspec.field(name="from_seat")
     to_pot: Pot
-    to_seat: int | None
+    to_ticket: int | None = msgspec.field(name="to_seat")
 
 
 class JournalRowOut(msgspec.Struct):
@@ -119,7 +118,7 @@ def journal_row_out(stored: JournalRow, id_ranges: IdRanges) -> JournalRowOut:
     charge = None
     entry = None
     if isinstance(row, Charge):
-        charge = JournalChargeOut(row.seat, row.category, row.pot, row.tax_bp)
+        charge = JournalChargeOut(row.ticket_number, row.ticket_type, row.pot, row.tax_bp)
     else:
         entry = JournalEntryOut(
             kind=row.kind,
@@ -128,9 +127,9 @@ def journal_row_out(stored: JournalRow, id_ranges: IdRanges) -> JournalRowOut:
             source=row.source,
             refund=row.refund or None,
             from_pot=row.from_pot,
-            from_seat=row.from_seat or None,
+            from_ticket=row.from_ticket or None,
             to_pot=row.to_pot,
-            to_seat=row.to_seat or None,
+            to_ticket=row.to_ticket or None,
         )
     suffix = id_suffix(id_ranges, stored.partition, stored.seq)
     return JournalRowOut(

@@ -15,7 +15,7 @@ import quopri
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from email.message import Message
 from email.parser import BytesHeaderParser
 from email.policy import compat32
@@ -24,6 +24,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.mail.bounces import FAILURE_HEADER, Cause, cause_of, may_be_report, status_of
+from veltrix.domain.values import replace
 from veltrix.ports.notification.channel import NOTICE_HEADER
 
 REPORT_HEADERS_MAX_BYTES: Final = 64 * 1024

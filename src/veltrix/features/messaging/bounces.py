@@ -230,15 +230,18 @@ class BounceHandler:
         registration = await self.queries.registration(notice.registration)
         if registration is None:
             return None
-        # The contact and each attendee have their own encrypted data (`box`). The key id shows who got the
-        # mail.
+        # The contact and each attendee have their own encrypted data. The key id shows who got the mail.
         payloads = [
-            registration.box,
-            *(ticket.box for ticket in registration.guests(with_ended=True) if ticket.box is not None),
+            registration.payload,
+            *(
+                ticket.payload
+                for ticket in registration.guests(with_ended=True)
+                if ticket.payload is not None
+            ),
         ]
         payload = next((candidate for candidate in payloads if candidate.key_id == notice.key_id), None)
         if payload is None and registration.person == notice.recipient:
-            payload = registration.box  # the same contact has edited their encrypted details since
+            payload = registration.payload  # the same contact has edited their encrypted details since
         if payload is None:
             return None
         keys = await self.vault.keys([payload.key_id])

@@ -8,7 +8,7 @@ the request omits. The API's `SendingLimits` are stored as a `MailBudget`.
 from __future__ import annotations
 
 import re
-from dataclasses import astuple, replace
+from dataclasses import astuple
 from ipaddress import ip_address
 from typing import Annotated, Final, Self
 
@@ -17,6 +17,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import UNLIMITED, MailBudget
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.email_addresses import mailable_email
 from veltrix.foundation.schemas.registration_requests import check_email
 from veltrix.foundation.web.problems import FieldFault, invalid_body

@@ -25,7 +25,7 @@ from veltrix.domain.orders.registration import ACTIVE, PaymentState, Registratio
 from veltrix.domain.rescheduling import shifted_ms
 from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.records.store import Record
-from veltrix.foundation.schemas.events import CategoryOut
+from veltrix.foundation.schemas.events import TicketTypeOut
 from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.problems import FieldFault
@@ -289,7 +289,9 @@ def message_due_ms(send: Send, event: Event) -> int:
     return (parse_instant(send.time or "") or 0) if send.when is When.AT else 0
 
 
-def without_donors(to: Mapping[str, str], ticket_types: Sequence[TicketType | CategoryOut]) -> dict[str, str]:
+def without_donors(
+    to: Mapping[str, str], ticket_types: Sequence[TicketType | TicketTypeOut]
+) -> dict[str, str]:
     """Limit a selection to attendees, unless it picks people by ticket type, name, tag or open amount."""
     has_donations = any(ticket_type.is_donation for ticket_type in ticket_types)
     keys = ",".join(ticket_type.key for ticket_type in ticket_types if ticket_type.is_for_people)
@@ -306,7 +308,7 @@ def recipient_filter(body: MessageIn, event: Event) -> dict[str, str]:
     By default they match all active registrations with tickets, except those that await approval.
     """
     statuses = ",".join(sorted(ACTIVE - {RegistrationStatus.APPLIED}))
-    return {"status": statuses} | without_donors(body.to, event.spec.categories)
+    return {"status": statuses} | without_donors(body.to, event.spec.ticket_types)
 
 
 def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:

@@ -407,7 +407,7 @@ class MessageOperations:
         if body.pinned is not UNSET or body.dates:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.MESSAGE_PINS_AND_DATES)
         if "," in body.to.get("category", ""):
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.CATEGORY_LISTS)
+            await self._submitter.gateway.require_rules(cached_event.partition, Since.TICKET_TYPE_LISTS)
         if "slot" in body.to:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
         if needs_journal_rules(body.to):

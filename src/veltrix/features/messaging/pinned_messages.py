@@ -78,13 +78,13 @@ class PinnedMessages:
 def _reader_ids(registration: Registration, ticket_number: int | None) -> set[str]:
     """Return the recipient id of a ticket's holder, or of the contact if `ticket_number` is None.
 
-    The id is the hash of the person's address (`person`), or else the key id of their encrypted personal data
-    (`box`). `registration.seats` holds the tickets.
+    The id is the hash of the person's address (`person`), or else the key id of their encrypted personal
+    data.
     """
     if ticket_number is None:
-        return {registration.person or registration.box.key_id}
+        return {registration.person or registration.payload.key_id}
     return {
-        ticket.person or ticket.box.key_id
+        ticket.person or ticket.payload.key_id
         for ticket in registration.guests(with_ended=True)
-        if ticket.number == ticket_number and ticket.box
+        if ticket.number == ticket_number and ticket.payload
     }

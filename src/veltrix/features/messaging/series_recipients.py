@@ -60,13 +60,13 @@ class SeriesRecipients:
         """Claim the addressees for the registration's date, and return all that no other date has claimed.
 
         A retry returns the same addressees. Each event hashes addresses with its own key, so the personal
-        data (`box`) of the contact and of the tickets (`seats`) is decrypted to compare addresses.
+        data of the contact and of the tickets is decrypted to compare addresses.
         """
         payloads = {
             payload.key_id: payload
             for payload in (
-                registration.box,
-                *(ticket.box for ticket in registration.guests(with_ended=True)),
+                registration.payload,
+                *(ticket.payload for ticket in registration.guests(with_ended=True)),
             )
             if payload
         }

@@ -15,7 +15,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -25,6 +25,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import ENDPOINT, SIGNING, is_id
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.change_webhooks import CHANGE_KINDS, ChangeKind
 from veltrix.formats.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.formats.encoding.public_facts import PUBLIC_KINDS

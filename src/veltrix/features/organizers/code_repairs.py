@@ -5,7 +5,6 @@ Where that would lock a public sale or change the codes of release 0.1, the orga
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.codes import has_inactive_batches, locked_by_activation
@@ -15,6 +14,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import finished_refusal
+from veltrix.domain.values import replace
 from veltrix.features.events.operations import EVENT_CHANGE_ERRORS
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.submitter import CommandSubmitter, fingerprint_content
@@ -97,4 +97,4 @@ def _is_harmless_to_repair(event: Event) -> bool:
 
 def _activation(event: Event) -> ChangeEvent:
     spec = event.spec
-    return ChangeEvent(replace(spec, codes_by_category=True) if spec.code_batches else spec, event.version)
+    return ChangeEvent(replace(spec, codes_by_ticket_type=True) if spec.code_batches else spec, event.version)

@@ -54,12 +54,16 @@ class SectionIn(msgspec.Struct, forbid_unknown_fields=True):
 class PresentationIn(msgspec.Struct, forbid_unknown_fields=True):
     """What an event shows besides its settings. Omitted fields are emptied."""
 
-    FIELD_SANITIZERS: ClassVar = dict.fromkeys((*TEXT_FIELDS, "category_instructions"), sanitize_multiline)
+    FIELD_SANITIZERS: ClassVar = dict.fromkeys((*TEXT_FIELDS, "ticket_type_instructions"), sanitize_multiline)
 
     sections: Annotated[list[SectionIn], Meta(max_length=limits.CARD_SECTIONS_MAX)] = []
     instructions: TextOrString | None = None
-    category_instructions: Annotated[dict[str, TextOrString], Meta(max_length=limits.CATEGORIES_MAX)] = {}
-    join_categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] | None = None
+    ticket_type_instructions: Annotated[dict[str, TextOrString], Meta(max_length=limits.TICKET_TYPES_MAX)] = (
+        msgspec.field(default_factory=dict, name="category_instructions")
+    )
+    join_ticket_types: Annotated[list[Key], Meta(max_length=limits.TICKET_TYPES_MAX)] | None = msgspec.field(
+        default=None, name="join_categories"
+    )
 
 
 class SectionCardOut(msgspec.Struct):
@@ -86,8 +90,8 @@ class PresentationOut(msgspec.Struct):
 
     sections: list[SectionOut]
     instructions: TextOut | None
-    category_instructions: dict[str, TextOut]
-    join_categories: list[str] | None
+    ticket_type_instructions: dict[str, TextOut] = msgspec.field(name="category_instructions")
+    join_ticket_types: list[str] | None = msgspec.field(name="join_categories")
 
 
 class PresentationOperations:
@@ -123,15 +127,20 @@ class PresentationOperations:
         problems=("unknown_event", "upgrade_in_progress"),
     )
     async def save(self, event: Event, body: PresentationIn) -> PresentationOut:
-        categories = [ticket_type.key for ticket_type in event.spec.categories]
-        return await self.replace(event.organizer, event.id, body, categories, _series_id(event))
+        ticket_types = [ticket_type.key for ticket_type in event.spec.ticket_types]
+        return await self.replace(event.organizer, event.id, body, ticket_types, _series_id(event))
 
     async def load(self, organizer: str, owner: str, series: str = "") -> PresentationOut:
         presentation = await self._store.load(organizer, owner, series)
         return msgspec.convert(presentation, PresentationOut, from_attributes=True)
 
     async def replace(
-        self, organizer: str, owner: str, body: PresentationIn, categories: Collection[str], series: str = ""
+        self,
+        organizer: str,
+        owner: str,
+        body: PresentationIn,
+        ticket_types: Collection[str],
+        series: str = "",
     ) -> PresentationOut:
         """Validate and save the presentation of an event or series. Raises `Problem`."""
         await self._gateway.require_rules(0, Since.PRESENTATIONS)  # partition 0 stands for the deployment
@@ -141,7 +150,7 @@ class PresentationOperations:
         pictures |= {name for name in sorted(added) if await self._images.exists(organizer, name)}
         # What was read can be sent back, even if it names a category that has been deleted since.
         parser = _Parser(
-            {*categories, *stored.category_instructions, *(stored.join_categories or ())}, pictures
+            {*ticket_types, *stored.ticket_type_instructions, *(stored.join_ticket_types or ())}, pictures
         )
         await self._store.save(organizer, owner, parser.parse(body), series)
         return await self.load(organizer, owner, series)
@@ -154,18 +163,21 @@ def _series_id(event: Event) -> str:
 class _Parser:
     """Converts a request's body, and collects all of its faults."""
 
-    def __init__(self, categories: Collection[str], pictures: Collection[str]) -> None:
-        self._categories = categories
+    def __init__(self, ticket_types: Collection[str], pictures: Collection[str]) -> None:
+        self._ticket_types = ticket_types
         self._pictures = pictures
         self._faults: list[FieldFault] = []
 
     def parse(self, body: PresentationIn) -> Presentation:
         self._check_keys("/sections", body.sections)
-        for name in ("category_instructions", "join_categories"):
+        for pointer, keys in (
+            ("/category_instructions", body.ticket_type_instructions),
+            ("/join_categories", body.join_ticket_types),
+        ):
             self._faults += [
-                FieldFault(f"/{name}", "not_a_category", {"given": key})
-                for key in getattr(body, name) or ()
-                if key not in self._categories
+                FieldFault(pointer, "not_a_category", {"given": key})
+                for key in keys or ()
+                if key not in self._ticket_types
             ]
         texts: dict[str, Any] = {
             name: self._text(f"/{name}", text) for name in TEXT_FIELDS if (text := getattr(body, name))
@@ -174,12 +186,12 @@ class _Parser:
             sections=tuple(
                 self._section(f"/sections/{index}", section) for index, section in enumerate(body.sections)
             ),
-            category_instructions={
+            ticket_type_instructions={
                 key: self._text(f"/category_instructions/{key}", text)
-                for key, text in body.category_instructions.items()
-                if text and key in self._categories
+                for key, text in body.ticket_type_instructions.items()
+                if text and key in self._ticket_types
             },
-            join_categories=None if body.join_categories is None else tuple(body.join_categories),
+            join_ticket_types=None if body.join_ticket_types is None else tuple(body.join_ticket_types),
             **texts,
         )
         if self._faults:

@@ -158,7 +158,7 @@ class BookingPaymentOperations:
     )
     async def pay(self, request: HttpRequest, key: ApiKey, body: PaymentBody) -> DatesTogetherOut:
         validate_payment(body)
-        if body.seat:  # a ticket number applies only to a single registration
+        if body.ticket_number:  # a ticket number applies only to a single registration
             raise invalid_body(FieldFault("/seat", "unknown_field"))
         access = await self._registrations.resolve(request)
         await self._require_access_to_all_dates(request, access)

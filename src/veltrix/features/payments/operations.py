@@ -4,14 +4,13 @@
 organizer has sent. With `mistaken`, -2500 is a reversal: it corrects a wrong entry, and no money moved.
 
 `returnMoney` decides about the money for a cancelled ticket, which is "undecided" until the organizer refunds
-it or keeps it as a fee. In the API, `seat` is a ticket number.
+it or keeps it as a fee.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import date
 from typing import Annotated, Final, Protocol
 
@@ -27,6 +26,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import rules_for_refund
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
+from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.formatting.formats import local_day
@@ -64,7 +64,7 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     day: str | None = None
     mistaken: bool = False
     payment: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
-    seat: TicketNumber | UnsetType = UNSET
+    ticket_number: TicketNumber | UnsetType = msgspec.field(default=UNSET, name="seat")
 
 
 class TransferReopener(Protocol):
@@ -104,7 +104,7 @@ def validate_payment(body: PaymentBody) -> None:
         faults.append(FieldFault("/amount_minor", "not_taken_back"))
     if body.payment and not body.mistaken:
         faults.append(FieldFault("/payment", "unknown_field"))
-    if body.seat and (body.mistaken or body.amount_minor >= 0):
+    if body.ticket_number and (body.mistaken or body.amount_minor >= 0):
         faults.append(FieldFault("/seat", "unknown_field"))
     if faults:
         raise invalid_body(*faults)
@@ -113,7 +113,7 @@ def validate_payment(body: PaymentBody) -> None:
 async def check_refunded_ticket(gateway: CommandGateway, access: RegistrationAccess, number: int) -> None:
     """Raise `Problem` unless a refund can refer to this ticket."""
     if number not in access.registration.item_numbers():
-        raise Problem(Refusal.UNKNOWN_SEAT.value)
+        raise Problem(Refusal.UNKNOWN_TICKET.value)
     # Only business rules with the money journal can tie a refund to a ticket.
     if not await gateway.has_journal(access.cached_event.partition):
         raise invalid_body(FieldFault("/seat", "needs_upgrade"))
@@ -186,7 +186,7 @@ def _command_for(
         body.reference,
         accept_less=body.accept_less,
         day=day,
-        seat=body.seat,
+        ticket_number=body.ticket_number,
     )
 
 
@@ -247,7 +247,7 @@ class ManualPaymentOperations:
             *REGISTRATION_CHANGE_ERRORS,
             Refusal.PAYMENT_REFUSED,
             Refusal.REFUND_IN_PROGRESS,
-            Refusal.UNKNOWN_SEAT,
+            Refusal.UNKNOWN_TICKET,
             "organizers_only",
             "upgrade_in_progress",
         ),
@@ -256,8 +256,8 @@ class ManualPaymentOperations:
         validate_payment(body)
         access = await self._registrations.resolve(request)
         day = "" if body.day is None else earlier_day(self._clock, access, body.day)
-        if body.seat:
-            await check_refunded_ticket(self._submitter.gateway, access, body.seat)
+        if body.ticket_number:
+            await check_refunded_ticket(self._submitter.gateway, access, body.ticket_number)
         command = _command_for(access.registration, body, day)
         identity = self._registrations.build_request(request, "POST", "payments", access)
         if isinstance(command, ReversePayment):

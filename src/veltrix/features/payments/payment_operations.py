@@ -122,7 +122,7 @@ class PaymentOperations:
         returns="The payment with its refunds",
         problems=(
             *REGISTRATION_CHANGE_ERRORS,
-            Refusal.UNKNOWN_SEAT,
+            Refusal.UNKNOWN_TICKET,
             Refusal.PAYMENT_REFUSED,
             Refusal.REFUND_IN_PROGRESS,
             "no_payment_account",
@@ -142,8 +142,8 @@ class PaymentOperations:
             return await self._online.refund(request, body)
         # During an upgrade, older business rules may be in force, which cannot refund a specific payment.
         await self._gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
-        if body.seat:
-            await check_refunded_ticket(self._gateway, access, body.seat)
+        if body.ticket_number:
+            await check_refunded_ticket(self._gateway, access, body.ticket_number)
         # What has not been refunded yet, less the refunds that are on their way.
         refundable_minor = line.held_minor - line.sending_minor
         amount_minor = body.amount_minor or refundable_minor
@@ -160,7 +160,7 @@ class PaymentOperations:
             line.refund_source,
             payments=(body.payment,),
             accept_less=body.accept_less,
-            seat=body.seat,
+            ticket_number=body.ticket_number,
         )
         response = await self._registrations.submit_action(request, "refunds", access, command, body)
         # 202 means that the command was submitted but is not decided yet.

@@ -21,7 +21,7 @@ _PLAN_ARRIVALS_READ: Final = 20_000
 def situation_of(view: EventView, people: int) -> Situation:
     """Describe a sale of the event's free seats to `people` buyers who all arrive at once."""
     spec = view.event.spec
-    ticket_types = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
+    ticket_types = [ticket_type for ticket_type in spec.ticket_types if ticket_type.addon_to is None]
     free_by_pool = {pool.key: pool.free for pool in view.pools}
     seats = 0
     # Ticket types share pools of seats, so subtract each type's seats to count them only once.
@@ -43,7 +43,9 @@ def situation_of(view: EventView, people: int) -> Situation:
     )
     if spec.payment and spec.payment.online:
         situation = replace(situation, hold_s=60.0 * spec.payment.online.minutes)
-    max_per_order = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    max_per_order = min(
+        spec.tickets_per_registration, spec.tickets_per_person or spec.tickets_per_registration
+    )
     return replace(situation, seats_per_order=min(situation.seats_per_order, max_per_order))
 
 

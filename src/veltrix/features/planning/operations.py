@@ -7,11 +7,11 @@ calibration, the stored result of benchmarking this server (see `measurements.py
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.domain.values import replace
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.planning.events import load_arrival_pattern, situation_of
 from veltrix.features.planning.inputs import Arrival, Setup

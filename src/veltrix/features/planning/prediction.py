@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import UNLIMITED
+from veltrix.domain.values import replace
 from veltrix.features.planning.inputs import (
     Arrival,
     Calibration,

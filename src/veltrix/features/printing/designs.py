@@ -48,7 +48,7 @@ class BadgeDesign(msgspec.Struct, forbid_unknown_fields=True):
     ticket: bool = True
     addons: bool = True
     codes: bool = False
-    colours: Annotated[dict[_Key, _Colour], Meta(max_length=limits.CATEGORIES_MAX)] = {}
+    colours: Annotated[dict[_Key, _Colour], Meta(max_length=limits.TICKET_TYPES_MAX)] = {}
 
 
 class CertificateDesign(msgspec.Struct, forbid_unknown_fields=True):

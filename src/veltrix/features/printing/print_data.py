@@ -19,7 +19,7 @@ from veltrix.domain.events.event import Event, Question
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.features.bulk.actions import read_registrations
 from veltrix.features.registrations.answer_labels import format_answer, labels_for_answers
-from veltrix.features.registrations.rows import RegistrationRows, SeatRow
+from veltrix.features.registrations.rows import ExportedTicket, RegistrationRows
 from veltrix.features.registrations.selections import (
     SELECTION_PARAM_NAMES,
     has_answer,
@@ -116,14 +116,14 @@ class AttendeePrintData:
         fields: PrintedFields,
         language: str,
     ) -> list[dict[str, Any]]:
-        event, rows = cached_event.event, list[SeatRow]()
+        event, rows = cached_event.event, list[ExportedTicket]()
         for order, (row, decrypted) in zip(orders, await self._rows.build(cached_event, orders), strict=True):
             rows += _selected_rows(self._rows.ticket_rows(event.spec, order, row, decrypted), selection)
         unpaid = {order.id for order in orders if PaymentState.DUE in order.payment_states()}
         return _printed_tickets(rows, unpaid, event, fields, language)
 
 
-def _selected_rows(order: list[SeatRow], selection: Mapping[str, str]) -> list[SeatRow]:
+def _selected_rows(order: list[ExportedTicket], selection: Mapping[str, str]) -> list[ExportedTicket]:
     """Return an order's active tickets that have the selected type, add-on and answer, with their add-ons.
 
     If no single ticket has them all, the whole order counts, as in the console's list of people.
@@ -132,7 +132,7 @@ def _selected_rows(order: list[SeatRow], selection: Mapping[str, str]) -> list[S
     numbers = {row.number for row in active if row.addon_to is None}
     for name in selection.keys() & {"category", "addon"}:
         keys = selection[name].split(",")
-        numbers &= {row.addon_to or row.number for row in active if row.category in keys}
+        numbers &= {row.addon_to or row.number for row in active if row.ticket_type in keys}
     if "answer" in selection:
         question, _, answer = selection["answer"].partition(":")
         numbers &= {row.number for row in active if has_answer(row.answers, question, answer)}
@@ -140,7 +140,7 @@ def _selected_rows(order: list[SeatRow], selection: Mapping[str, str]) -> list[S
 
 
 def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> dict[str, Any]:
-    ticket_type = next(candidate for candidate in event.spec.categories if candidate.addon_to is None)
+    ticket_type = next(candidate for candidate in event.spec.ticket_types if candidate.addon_to is None)
     translations = texts(language, "console")["print"]
     ticket = {
         "name": translations["sample"],
@@ -158,7 +158,11 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
 
 
 def _printed_tickets(
-    rows: Sequence[SeatRow], unpaid_orders: set[str], event: Event, fields: PrintedFields, language: str
+    rows: Sequence[ExportedTicket],
+    unpaid_orders: set[str],
+    event: Event,
+    fields: PrintedFields,
+    language: str,
 ) -> list[dict[str, Any]]:
     """Return the template data of each ticket."""
     fmt = Formatter(language, event.spec.planned_start_ms())
@@ -169,7 +173,7 @@ def _printed_tickets(
     short_titles = {kind: sanitize_multiline(short_addon_label(event.spec, kind, fmt)) for kind in titles}
     labels = {question.key: labels_for_answers(question, language) for question in event.spec.form.questions}
 
-    def answer(row: SeatRow, key: str) -> str:
+    def answer(row: ExportedTicket, key: str) -> str:
         formatted = format_answer(row.answers.get(key), labels.get(key, {}))
         return "" if formatted is None else sanitize_multiline(str(formatted))
 
@@ -181,7 +185,7 @@ def _printed_tickets(
         {
             "name": sanitize_multiline(row.name or ""),
             "ticket": titles[row.kind]
-            + (f" · {reserved_seats_label([row.spot], language)}" if row.spot else ""),
+            + (f" · {reserved_seats_label([row.seat], language)}" if row.seat else ""),
             "more": ", ".join(titles[kind] for kind in addons[row.registration, row.number]),
             "more_short": ", ".join(short_titles[kind] for kind in addons[row.registration, row.number]),
             "line": answer(row, fields.question),
@@ -189,10 +193,10 @@ def _printed_tickets(
             "unpaid": row.registration in unpaid_orders,
             "present": row.checked_in_at is not None,
         }
-        | ({"code": row.ticket} if fields.codes and row.ticket else {})
-        | _colour_fields(fields.colours.get(row.category))
+        | ({"code": row.ticket_code} if fields.codes and row.ticket_code else {})
+        | _colour_fields(fields.colours.get(row.ticket_type))
         for row in rows
-        if row.addon_to is None and not event.spec.is_donation(row.category)
+        if row.addon_to is None and not event.spec.is_donation(row.ticket_type)
     ]
 
 

@@ -132,10 +132,12 @@ class PrintOperations:
         problems=("unknown_event", "invalid_ticket"),
     )
     async def badge(self, request: HttpRequest, query: Query, cached_event: CachedEvent) -> Sendable:
-        ticket = parse_scan(query.pop("ticket", "")).ticket
+        ticket = parse_scan(query.pop("ticket", "")).ticket_code
         if await verify_ticket(self._links, self._queries, cached_event.event.id, ticket) is None:
             raise Problem("invalid_ticket")
-        return await self._render_badges(request, cached_event, query | {"q": ticket}, skip=0, ticket=ticket)
+        return await self._render_badges(
+            request, cached_event, query | {"q": ticket}, skip=0, ticket_code=ticket
+        )
 
     @Operation(
         "GET",
@@ -201,7 +203,7 @@ class PrintOperations:
         cached_event: CachedEvent,
         query: dict[str, str],
         skip: int,
-        ticket: str = "",
+        ticket_code: str = "",
     ) -> Sendable:
         """Render badges with the event's design and the query's overrides.
 
@@ -212,11 +214,11 @@ class PrintOperations:
         design = _override_design(query, (await self._designs.find(cached_event.event)).badges)
         sheet = find_label_sheet(design.labels)
         assert sheet is not None, "the design was checked"
-        fields = PrintedFields(design.question, design.codes or bool(ticket), design.colours)
+        fields = PrintedFields(design.question, design.codes or bool(ticket_code), design.colours)
         throttle = self._create_throttle()
         people = await self._people.load_selected(cached_event, query, fields, language, throttle)
-        if ticket:
-            people = [person for person in people if person.get("code") == ticket]
+        if ticket_code:
+            people = [person for person in people if person.get("code") == ticket_code]
             if not people:
                 raise Problem("invalid_ticket")
             if not design.codes:

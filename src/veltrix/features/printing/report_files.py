@@ -13,7 +13,7 @@ from veltrix.domain.events.event import Event
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.printing.labels import PAPER_PARAM, parse_paper
 from veltrix.features.printing.typesetting import PDF, pdf_response, render_pdf
-from veltrix.features.registrations.reports import CATEGORY_PARAM, QuestionTotals, Report, ReportOperations
+from veltrix.features.registrations.reports import TICKET_TYPE_PARAM, QuestionTotals, Report, ReportOperations
 from veltrix.formats.formatting.formats import format_event_span, format_instant
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.texts import texts
@@ -53,7 +53,7 @@ class ReportFileOperations:
         ORGANIZER,
         "With a sheet each for answers, tickets and days, in the language of `Accept-Language`.",
         scope=Scope.READ,
-        query=(CATEGORY_PARAM,),
+        query=(TICKET_TYPE_PARAM,),
         answers={200: BodySchema(None, xlsx_export.XLSX, "The workbook")},
         problems=("unknown_event",),
     )
@@ -73,7 +73,7 @@ class ReportFileOperations:
         ORGANIZER,
         "For example, diets and allergies for a caterer. Contains no names.",
         scope=Scope.READ,
-        query=(CATEGORY_PARAM, _QUESTIONS, PAPER_PARAM),
+        query=(TICKET_TYPE_PARAM, _QUESTIONS, PAPER_PARAM),
         answers={200: BodySchema(None, PDF, "The list")},
         problems=("unknown_event",),
     )
@@ -102,8 +102,8 @@ class ReportFileOperations:
     ) -> dict[str, Any]:
         translations = texts(language, "documents")["report"]
         spec = event.spec
-        keys = (report.category or "").split(",")
-        titles = dict.fromkeys(sales.label for sales in report.tickets if sales.category in keys)
+        keys = (report.ticket_type or "").split(",")
+        titles = dict.fromkeys(sales.label for sales in report.tickets if sales.ticket_type in keys)
         now = format_instant(self._clock.now_ms(), spec.time_zone, language)
         return {
             "title": sanitize_multiline(spec.title.best(language)),

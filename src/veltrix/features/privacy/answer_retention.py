@@ -1,7 +1,7 @@
 """Deletes the form answers of an event when the retention period set by its organizer has passed.
 
-Ada's dietary needs are encrypted together with her name, in a payload (`box`) that has its own key. The
-payload is in an immutable log, so only destroying the key deletes them. A background job therefore:
+Ada's dietary needs are encrypted together with her name, in a payload that has its own key. The payload is in
+an immutable log, so only destroying the key deletes them. A background job therefore:
 
 1. Stores her data again under a new key, without answers but with her consents, which are kept as proof. The
 command for replacing a payload is `RemoveAttendee`; despite its name, nobody is removed here.
@@ -89,17 +89,17 @@ def without_answers(person: Person, form: Form) -> Person:
     consent_keys = {question.key for question in form.questions if question.kind in _CONSENT_KINDS}
     kept_answers = [
         {key: answers[key] for key in answers or {} if key in consent_keys}
-        for answers in person.seat_answers
+        for answers in person.ticket_answers
         if answers
     ]
     ticket_consents = [
         None if answers is None else {key: answers[key] for key in answers if key in consent_keys} or None
-        for answers in person.seat_answers
+        for answers in person.ticket_answers
     ]
     return msgspec.structs.replace(
         person,
         answers={key: answer for key, answer in person.answers.items() if key in consent_keys},
-        seat_answers=ticket_consents if any(kept_answers) else [],
+        ticket_answers=ticket_consents if any(kept_answers) else [],
         metadata={},
         metadata_authors={},
     )
@@ -190,7 +190,7 @@ class AnswerRetention:
             for registration, data in zip(page, decrypted, strict=True):
                 await context.throttle()  # let waiting requests run
                 if not await self._strip_answers(
-                    cached_event, registration, data.person, data.seats, has_notes=registration.id in notes
+                    cached_event, registration, data.person, data.tickets, has_notes=registration.id in notes
                 ):
                     raise Problem("overloaded")  # changed concurrently; the step is retried
                 context.count("done")
@@ -233,13 +233,13 @@ class AnswerRetention:
             version += 1
         former_holders = registration.former_holders or ()
         people = await decrypt_payloads(
-            self._ports.vault, cached_event.event.id, [former.box for former in former_holders]
+            self._ports.vault, cached_event.event.id, [former.payload for former in former_holders]
         )
         for former, person in zip(former_holders, people, strict=True):
             if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
                 continue
             payload = await encrypt_replacement(
-                self._submitter, cached_event, registration.id, stripped, former.box
+                self._submitter, cached_event, registration.id, stripped, former.payload
             )
             command = RemoveAttendee(registration.id, former.person, payload, order=former.order)
             if not await self._commands.submit_one(cached_event, command, version):
@@ -251,11 +251,11 @@ class AnswerRetention:
         self, cached_event: CachedEvent, registration: Registration, data: Person, ticket_number: int | None
     ) -> RemoveAttendee:
         """Build the command that replaces the data of a registration or of one ticket, under a new key."""
-        payload, person_hash = registration.box, registration.person
+        payload, person_hash = registration.payload, registration.person
         if ticket_number is not None:
             guest_ticket = registration.item(ticket_number)
-            assert guest_ticket.box is not None, "its data was read"
-            payload = guest_ticket.box
+            assert guest_ticket.payload is not None, "its data was read"
+            payload = guest_ticket.payload
             person_hash = person_hash if guest_ticket.person is UNSET else guest_ticket.person
         encrypted = await encrypt_replacement(self._submitter, cached_event, registration.id, data, payload)
         return RemoveAttendee(
@@ -290,7 +290,7 @@ class AnswerRetention:
 
     async def _used_keys(self, cached_event: CachedEvent) -> set[str]:
         registrations = all_registrations(self._ports.queries, Filter(cached_event.event.id))
-        return {payload.key_id async for registration in registrations for payload in registration.boxes()}
+        return {payload.key_id async for registration in registrations for payload in registration.payloads()}
 
     async def _destroy(self, cached_event: CachedEvent, keys: dict[str, str], context: _Context) -> None:
         """Destroy the keys that still exist, by erasing a fictitious person to whom they are attributed.

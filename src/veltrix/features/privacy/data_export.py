@@ -4,16 +4,15 @@ If Ada asks the organizer, `by_email` searches all their events for her address.
 from her ticket mail, `by_link` exports only what that link gives access to, because a link does not prove
 that she owns the address.
 
-For each event, `find_event_data` looks up her data (`SubjectEventData`) by a keyed hash of her address:
-her registrations, and her requests with their outcomes (decisions). This module decrypts their personal data
-(`box`), adds her mails (notices), and fills the `Kept*` response schemas. Each store in `stores.py` then adds
-its own data, such as invoices. In stored fields, `seat` is a ticket number and `seats` are tickets.
+For each event, `find_event_data` looks up her data (`SubjectEventData`) by a keyed hash of her address: her
+registrations, and her requests with their outcomes (decisions). This module decrypts their personal data,
+adds her mails (notices), and fills the `Kept*` response schemas. Each store in `stores.py` then adds its own
+data, such as invoices.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from dataclasses import replace
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -23,6 +22,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.orders import buyer_in, order_of, order_of_holder, orders_of_person
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
+from veltrix.domain.values import replace
 from veltrix.features.messaging.message_schemas import MessageWords
 from veltrix.features.messaging.message_sending import read_message
 from veltrix.features.messaging.suppressions import address_hashes, suppressions_of
@@ -39,7 +39,7 @@ from veltrix.features.privacy.export_schemas import (
     KeptDecision,
     KeptEvent,
     KeptNotice,
-    KeptSeat,
+    KeptTicket,
     PersonExport,
 )
 from veltrix.features.privacy.stores import PersonalDataStore
@@ -138,7 +138,7 @@ class PersonalDataExportOperations:
             export, subject_data = await self._export_address(
                 await self._event_cache.find(event), email, found
             )
-            if export.registrations or export.decisions or export.seats:
+            if export.registrations or export.decisions or export.tickets:
                 exports.append(export)
                 subject_events += subject_data
         subject = DataSubject(organizer, email, subject_events, hashes=search.hashes)
@@ -160,13 +160,13 @@ class PersonalDataExportOperations:
     )
     async def by_link(self, access: RegistrationAccess) -> JsonResponse[PersonExport]:
         registration, cached_event = access.registration, access.cached_event
-        if access.seat is not None:
+        if access.ticket_number is not None:
             (decrypted,) = await decrypt_registrations(self._vault, [registration])
-            person = decrypted.seats.get(access.seat)
+            person = decrypted.tickets.get(access.ticket_number)
             parts = [await self._export_ticket(access, decrypted)]
         else:
             contact = access.former_holder or registration
-            (person,) = await decrypt_payloads(self._vault, cached_event.event.id, [contact.box])
+            (person,) = await decrypt_payloads(self._vault, cached_event.event.id, [contact.payload])
             parts = [await self._export_order(registration, access.order, contact.person)]
             if person is not None and access.link is not None:
                 parts += [
@@ -207,7 +207,7 @@ class PersonalDataExportOperations:
             if other is None:
                 continue
             if buyer := buyer_in(other, order_by_registration.get(other.id, access.order)):
-                (person,) = await decrypt_payloads(self._vault, other.event, [buyer.box])
+                (person,) = await decrypt_payloads(self._vault, other.event, [buyer.payload])
                 if person is not None and same_email(person.email, email):
                     yield other, buyer.order, buyer.person
             # Holder version 1 is the original buyer.
@@ -284,7 +284,7 @@ class PersonalDataExportOperations:
                 export.notices += legacy_export.notices
             else:
                 event_data.guest_registrations.append(registration)
-                export.seats += self._export_tickets(registration, decrypted, ticket_numbers)
+                export.tickets += self._export_tickets(registration, decrypted, ticket_numbers)
                 export.notices += await self._export_notices(registration.id, event_data.person, decisions=())
         return export, subject_events
 
@@ -293,7 +293,7 @@ class PersonalDataExportOperations:
     ) -> tuple[KeptEvent, SubjectEventData]:
         """Export what is stored about the attendee of a single ticket."""
         cached_event, registration = access.cached_event, access.registration
-        attendee = decrypted.seats.get(access.seat or 0)
+        attendee = decrypted.tickets.get(access.ticket_number or 0)
         person_hash = access.person
         if attendee is not None:
             # Hash the decrypted address: tickets from before version 4 of the business rules store no hash.
@@ -303,9 +303,9 @@ class PersonalDataExportOperations:
             for decision, fact in (
                 await find_event_data(self._queries, cached_event, person_hash, registration.id)
             ).decisions
-            if fact is not None and fact.fact.seat == access.seat
+            if fact is not None and fact.fact.ticket_number == access.ticket_number
         ]
-        own_tickets = tuple(registration.with_addons(access.seat))
+        own_tickets = tuple(registration.with_addons(access.ticket_number))
         ticket_numbers = [ticket.number for ticket in own_tickets]
         export = KeptEvent(
             event=cached_event.event.id,
@@ -314,40 +314,40 @@ class PersonalDataExportOperations:
             registrations=[],
             decisions=await self._export_decisions(cached_event.event.id, decisions),
             notices=await self._export_notices(registration.id, person_hash, decisions),
-            seats=list(self._export_tickets(registration, decrypted, ticket_numbers)),
+            tickets=list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         return export, SubjectEventData(
             cached_event,
             person_hash,
             decisions=[],
-            guest_registrations=[replace(registration, seats=own_tickets)],
+            guest_registrations=[replace(registration, items=own_tickets)],
         )
 
     def _export_tickets(
         self, registration: Registration, decrypted: PersonalData, numbers: list[int]
-    ) -> Iterator[KeptSeat]:
+    ) -> Iterator[KeptTicket]:
         """Yield the tickets with these numbers, without data of the contact or of other attendees."""
         confirmed = registration.status is RegistrationStatus.CONFIRMED
         signer = self._signer
         body = add_details(registration_out(registration, None), registration)
         add_attendees(body, decrypted)
-        for ticket_out in body.seats:
+        for ticket_out in body.items:
             ticket = registration.item(ticket_out.number)
             if ticket.number in numbers and ticket_out.attendee:
-                code = signer.ticket(registration.event, ticket.number, ticket.holder)
-                yield KeptSeat(
+                code = signer.ticket_code(registration.event, ticket.number, ticket.holder)
+                yield KeptTicket(
                     registration=registration.id,
                     registration_status=registration.status.value,
                     number=ticket.number,
-                    category=ticket.category,
+                    ticket_type=ticket.ticket_type,
                     price=ticket_out.price,
                     status=ticket_out.status,
-                    ticket=code if confirmed and ticket.active and ticket.admits else None,
+                    ticket_code=code if confirmed and ticket.active and ticket.admits else None,
                     checked_in_at=ticket_out.checked_in_at or None,
                     name=ticket_out.attendee.name,
                     email=ticket_out.attendee.email,
                     answers=ticket_out.answers or {},
-                    spot=ticket_out.spot,
+                    seat=ticket_out.seat,
                 )
 
     async def _export_person(
@@ -421,7 +421,7 @@ class PersonalDataExportOperations:
             registration = fact.fact.registration
             assert registration is not None, "the fact after a transfer has the new registration"
         key_id = split_keys(decision.key_id)[0]
-        return next((payload for payload in registration.boxes() if payload.key_id == key_id), None)
+        return next((payload for payload in registration.payloads() if payload.key_id == key_id), None)
 
     async def _export_notices(
         self,
@@ -507,5 +507,7 @@ def _remove_hash_collisions(export: KeptEvent, event_data: SubjectEventData, ema
 
 
 def _with_displayed_answers(person: Person) -> Person:
-    seat_answers = [answers and shown_answers(answers) for answers in person.seat_answers]
-    return msgspec.structs.replace(person, answers=shown_answers(person.answers), seat_answers=seat_answers)
+    ticket_answers = [answers and shown_answers(answers) for answers in person.ticket_answers]
+    return msgspec.structs.replace(
+        person, answers=shown_answers(person.answers), ticket_answers=ticket_answers
+    )

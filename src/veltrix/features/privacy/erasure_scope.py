@@ -85,7 +85,7 @@ class ErasureScopeFinder:
         buyer = buyer_in(sale, order_of(sale))
         for contact in await self._related_purchases.contacts_of(buyer) if buyer else ():
             other_event = await self._event_cache.find(contact.registration.event)
-            (contact_data,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
+            (contact_data,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.payload])
             # A contact with an address is not this anonymous buyer, and is left alone.
             if contact_data is None or not contact_data.email:
                 events.append(await find_event_data(self._queries, other_event, contact.person))
@@ -156,9 +156,8 @@ class ErasureScopeFinder:
     async def _earlier_emails(self, event_data: SubjectEventData) -> list[str]:
         """Return the addresses that were later corrected to the person's present one."""
         event_id = event_data.cached_event.event.id
-        # `box` is a contact's encrypted personal data.
         payloads = [
-            contact.box async for contact in earlier_contacts(self._queries, event_id, event_data.person)
+            contact.payload async for contact in earlier_contacts(self._queries, event_id, event_data.person)
         ]
         people = await decrypt_payloads(self._vault, event_id, payloads)
         return [person.email for person in people if person is not None and person.email]

@@ -1,6 +1,6 @@
 """Erases a person's data from an event, and from the related events that `erasure_scope.py` finds.
 
-The command log is immutable, but each payload of personal data (`box`) in it has its own encryption key.
+The command log is immutable, but each payload of personal data in it has its own encryption key.
 `ErasePerson` destroys the keys recorded under the hash of the person's address (`person`). That misses data
 under other hashes. If Bob registered Ada as an attendee, erasing Ada takes these steps:
 
@@ -242,7 +242,7 @@ class ErasureOperations:
         envelope = self._envelope(identity, cached_event, sale.person)
         scope = await self._scopes.find_without_address(key, cached_event, sale)
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
-            (contact,) = await decrypt_payloads(self._ports.vault, sale.event, [sale.box])
+            (contact,) = await decrypt_payloads(self._ports.vault, sale.event, [sale.payload])
             if contact is None:
                 raise Problem("person_erased")
             if contact.email:
@@ -462,8 +462,8 @@ class ErasureOperations:
         usages = search.keys_to_attribute
         # Each item is (order id, address hash, payload). The order id is UNSET for the current contact.
         owners: list[tuple[str | UnsetType, str, EncryptedPayload]] = [
-            (UNSET, registration.person, registration.box),
-            *((former.order, former.person, former.box) for former in registration.former_holders or ()),
+            (UNSET, registration.person, registration.payload),
+            *((former.order, former.person, former.payload) for former in registration.former_holders or ()),
         ]
         for former_order, owner_hash, payload in owners:
             usage = usages.get(payload.key_id)
@@ -500,7 +500,7 @@ def _without_attendee(person: Person, matches: EmailMatcher) -> Person:
         person,
         # Entries are blanked instead of removed, so that the other attendees keep their positions.
         attendees=[None if index in removed else attendee for index, attendee in enumerate(person.attendees)],
-        seat_answers=[
-            None if index in removed else answers for index, answers in enumerate(person.seat_answers)
+        ticket_answers=[
+            None if index in removed else answers for index, answers in enumerate(person.ticket_answers)
         ],
     )

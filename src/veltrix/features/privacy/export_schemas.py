@@ -1,7 +1,6 @@
 """The response body of an export of a person's data, which `data_export.py` builds.
 
-The names are published in the API: `Kept…` means "stored about the person", a `seat` is a ticket, a ticket's
-`category` is its type, and a `spot` is a reserved seat.
+`Kept…` means "stored about the person".
 """
 
 from __future__ import annotations
@@ -15,6 +14,7 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.features.messaging.message_schemas import MessageWords
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Person
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.schemas.registration_requests import Buyer
 from veltrix.foundation.schemas.registration_responses import Price, RegistrationOut
 
@@ -64,26 +64,27 @@ class KeptNotice(msgspec.Struct):
 class KeptChoice(msgspec.Struct):
     """A category of mail that is not sent to the person."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     reason: str
     since: str
 
 
-class KeptSeat(msgspec.Struct):
+@published_as("KeptSeat")
+class KeptTicket(msgspec.Struct):
     """A seat of the person in somebody else's registration."""
 
     registration: str
     registration_status: str
     number: int
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     price: Price
     status: str
-    ticket: str | None
+    ticket_code: str | None = msgspec.field(name="ticket")
     checked_in_at: str | None
     name: str
     email: str | None
     answers: dict[str, FormAnswer]
-    spot: str | msgspec.UnsetType = msgspec.UNSET
+    seat: str | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="spot")
 
 
 class KeptNote(msgspec.Struct):
@@ -156,7 +157,7 @@ class KeptWalletDevice(msgspec.Struct):
     """A phone that is notified when one of the person's tickets changes."""
 
     registration: str
-    seat: int
+    ticket_number: int = msgspec.field(name="seat")
     device: str
     push_token: str
 
@@ -193,7 +194,7 @@ class KeptEvent(msgspec.Struct):
     registrations: list[RegistrationOut]
     decisions: list[KeptDecision]
     notices: list[KeptNotice]
-    seats: list[KeptSeat] = []
+    tickets: list[KeptTicket] = msgspec.field(default_factory=list, name="seats")
     notes: list[KeptNote] = []
     invoices: list[PersonInvoice] = []
     invitation: KeptInvitation | UnsetType = UNSET

@@ -140,7 +140,7 @@ class KeyRotation:
         return key_id
 
     async def _current_key(self, origin: Decision) -> str | None:
-        """Return the id of the key that now encrypts the personal data (`box`) of `origin`'s person.
+        """Return the id of the key that now encrypts the personal data of `origin`'s person.
 
         The person is also found after a ticket transfer or an address correction. Return None if the
         registration no longer has their data.
@@ -152,11 +152,11 @@ class KeyRotation:
         holders: list[Registration | FormerHolder] = [registration, *(registration.former_holders or ())]
         for holder in holders:
             if holder.person == owner_hash:
-                return holder.box.key_id
+                return holder.payload.key_id
             async for previous_contact in earlier_contacts(queries, registration.event, holder.person):
                 if (previous_contact.person, previous_contact.registration.id) == (
                     owner_hash,
                     registration.id,
                 ):
-                    return holder.box.key_id
+                    return holder.payload.key_id
         return None

@@ -8,7 +8,6 @@ unsubscriptions at once.
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -19,6 +18,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import MESSAGES
 from veltrix.domain.orders.payloads import payload_of
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.values import replace
 from veltrix.features.messaging.past_attendees import NEWS_QUESTION, asks_for_news
 from veltrix.features.messaging.suppressions import email_hashes, suppressions_of
 from veltrix.features.privacy.replacement_payloads import encrypt_replacement
@@ -116,7 +116,7 @@ class NewsConsents:
         await self._reviews.change(record, review, due_ms=now_ms)
 
     async def _review_page(self, organizer: str, page: list[Registration]) -> None:
-        contacts = await decrypt_payloads(self._ports.vault, page[0].event, [order.box for order in page])
+        contacts = await decrypt_payloads(self._ports.vault, page[0].event, [order.payload for order in page])
         consenting = [
             (order, contact, email_hashes(self._signer, organizer, contact.email))
             for order, contact in zip(page, contacts, strict=True)

@@ -2,7 +2,7 @@
 
 The command log has all versions, and the ledger database knows where an event's commands are. Where a log was
 lost, the only remaining copies are in the facts. Invoices are left out, because the law requires them to be
-kept. Stored commands and tickets have their encrypted payload in the field `box`.
+kept.
 """
 
 from __future__ import annotations
@@ -76,9 +76,9 @@ def _payloads_in_record(record: bytes) -> Iterator[StoredPayload]:
         return
     if isinstance(envelope.body, Register):
         for guest in filter(None, envelope.body.guests or ()):
-            yield StoredPayload(envelope.event, guest.box, guest.person, is_guest=True)
-    if envelope.box is not None and not isinstance(envelope.body, IssueInvoice):
-        yield StoredPayload(envelope.event, envelope.box, envelope.person, is_guest=False)
+            yield StoredPayload(envelope.event, guest.payload, guest.person, is_guest=True)
+    if envelope.payload is not None and not isinstance(envelope.body, IssueInvoice):
+        yield StoredPayload(envelope.event, envelope.payload, envelope.person, is_guest=False)
 
 
 async def _payloads_in_facts(
@@ -99,6 +99,8 @@ async def _payloads_in_facts(
             for encrypted, person in payloads_of(registration):
                 if person is not None and encrypted.key_id not in seen_keys:
                     seen_keys.add(encrypted.key_id)
-                    is_guest = any(ticket.box is encrypted for ticket in registration.guests(with_ended=True))
+                    is_guest = any(
+                        ticket.payload is encrypted for ticket in registration.guests(with_ended=True)
+                    )
                     payloads.append(StoredPayload(registration.event, encrypted, person, is_guest))
         yield payloads

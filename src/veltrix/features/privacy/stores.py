@@ -73,8 +73,10 @@ class NoteData(PersonalDataStore):
         for event_data in subject.events:
             for registration in event_data.guest_registrations:
                 for ticket in registration.guests(with_ended=True):
-                    if ticket.box is not None and ticket.person == event_data.person:
-                        await self._notes.move_to_key(subject.organizer, registration.id, ticket.box.key_id)
+                    if ticket.payload is not None and ticket.person == event_data.person:
+                        await self._notes.move_to_key(
+                            subject.organizer, registration.id, ticket.payload.key_id
+                        )
 
 
 class TemporaryFileData(PersonalDataStore):

@@ -26,7 +26,7 @@ class RegistrationAccess:
     """The link's holder version; None for organizers."""
     link: str | None = None
     """The link's secret token; None for organizers."""
-    seat: int | None = None
+    ticket_number: int | None = None
     """The ticket's number, if the link covers only one ticket."""
     location: str = ""
     """The URL to poll for a queued command, if the usual result URL would show the caller too much."""
@@ -46,30 +46,30 @@ class RegistrationAccess:
 
         Empty for a single ticket that was transferred before rules version 4, which did not store the hash.
         """
-        if self.seat is None:
+        if self.ticket_number is None:
             return self.registration.person
-        ticket = self.registration.item(self.seat)
+        ticket = self.registration.item(self.ticket_number)
         return "" if ticket.person is UNSET else ticket.person
 
     @property
     def is_unclaimed(self) -> bool:
         """Whether the link is for a single ticket whose attendee has not entered their name yet."""
-        # A ticket's `box` is its attendee's encrypted personal data.
+        # A ticket has a payload of its own if its attendee's data is encrypted separately.
         return any(
-            ticket.number == self.seat and ticket.box is None
+            ticket.number == self.ticket_number and ticket.payload is None
             for ticket in self.registration.tickets_and_donations()
         )
 
     def may_read(self, file: RequestedFile) -> bool:
         """Organizers may read every upload. The contact and each attendee may read only their own."""
-        return self.link is None or file.guest_seat == self.seat
+        return self.link is None or file.guest_ticket_number == self.ticket_number
 
     def add_preconditions(self, envelope: Envelope) -> None:
         """Add the link's holder version and ticket number to a command, for the decider to check.
 
         A change of personal data replaces all of that data, so it also requires the registration's version.
         """
-        envelope.holder, envelope.seat = self.holder, self.seat
+        envelope.holder, envelope.ticket_number = self.holder, self.ticket_number
         body = envelope.body
         # A `Transfer` with `corrects` only changes the same person's e-mail address.
         if isinstance(body, ChangeAnswers | Decline) or (isinstance(body, Transfer) and body.corrects):

@@ -4,11 +4,10 @@
 
 - The organizer sends the registration's id and an API key. `access.link` is None.
 - The contact, who registered, sends the registration's secret link.
-- An attendee sends the secret link of one ticket. `access.seat` is that ticket's number.
+- An attendee sends the secret link of one ticket. `access.ticket_number` is that ticket's number.
 
 A link is signed for a holder version, which rises with each transfer to another person and so invalidates
 older links. Changes are submitted as commands, which the decider (the processing service) accepts or refuses.
-In the API, `seats` are tickets and `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -119,7 +118,7 @@ class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
 class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
     """Cancel the registration, or some seats."""
 
-    seat: TicketNumber | None = None
+    ticket_number: TicketNumber | None = msgspec.field(default=None, name="seat")
     # For organizers: the order is one of many unpaid orders from the same network or mailbox.
     suspicious: bool | UnsetType = UNSET
     # For organizers: the order ends only if the buyer does not confirm it by mail.
@@ -130,21 +129,21 @@ class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
 class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
     """Move one seat to another category or time slot."""
 
-    seat: TicketNumber
-    category: Key
+    ticket_number: TicketNumber = msgspec.field(name="seat")
+    ticket_type: Key = msgspec.field(name="category")
     slot: Key | UnsetType = UNSET
     # Further tickets that move to the same slot. If one of them cannot move, none does.
     together: (
-        Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType
+        Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.TICKETS_PER_REGISTRATION_MAX)] | UnsetType
     ) = UNSET
-    whole_category: bool | UnsetType = UNSET
+    whole_type: bool | UnsetType = msgspec.field(default=UNSET, name="whole_category")
 
 
 class AddOnBody(msgspec.Struct, forbid_unknown_fields=True):
     """Add an add-on to a ticket. `seat` is the ticket's number."""
 
-    seat: TicketNumber
-    category: Key
+    ticket_number: TicketNumber = msgspec.field(name="seat")
+    ticket_type: Key = msgspec.field(name="category")
     slot: Key | UnsetType = UNSET
 
 
@@ -152,7 +151,7 @@ class TransferBody(msgspec.Struct, forbid_unknown_fields=True):
     """Transfer the registration, or one seat, to another person."""
 
     contact: Contact
-    seat: TicketNumber | None = None
+    ticket_number: TicketNumber | None = msgspec.field(default=None, name="seat")
     answers: Answers = {}
     metadata: Metadata = {}
 
@@ -167,16 +166,16 @@ class ReleaseBody(msgspec.Struct, forbid_unknown_fields=True):
     """Release a hold."""
 
 
-def check_access_code(access: RegistrationAccess, category: str) -> None:
+def check_access_code(access: RegistrationAccess, ticket_type: str) -> None:
     """Raise `Problem` if a move by link needs an access code that the registration does not have.
 
     The decider does not check this, because old logs have such moves, and must replay to the same result.
     """
     spec = access.cached_event.event.spec
-    if spec.codes_by_category:
+    if spec.codes_by_ticket_type:
         return  # codes lock single ticket types rather than the whole event, and the decider checks those
     code = spec.access_code(access.registration.access_code)
-    if spec.access_codes and (code is None or not code.applies_to([category])):
+    if spec.access_codes and (code is None or not code.applies_to([ticket_type])):
         raise Problem(Refusal.ACCESS_CODE_INVALID.value)
 
 
@@ -185,7 +184,7 @@ def _authorize_link(request: HttpRequest, access: RegistrationAccess) -> Registr
     open_to = request.operation.open_to
     if not open_to:
         raise Problem("organizers_only")
-    if access.seat is not None and Audience.GUEST not in open_to:
+    if access.ticket_number is not None and Audience.GUEST not in open_to:
         raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
     return access
 
@@ -195,7 +194,7 @@ def _restrict_to_ticket(response: JsonResponse[Changed], access: RegistrationAcc
     if response.status == HTTPStatus.ACCEPTED:
         return response
     changed = msgspec.json.decode(response.body, type=Changed)
-    restrict_to_ticket(changed.registration, access.seat or 0)
+    restrict_to_ticket(changed.registration, access.ticket_number or 0)
     return json_response(changed, response.status, response.headers)
 
 
@@ -308,7 +307,7 @@ class RegistrationOperations:
     def is_mail_code(self, access: RegistrationAccess, code: str) -> bool:
         registration = access.registration
         expected = self._links.signer.mail_code(registration.id, registration.holder, registration.person)
-        return access.seat is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
+        return access.ticket_number is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
 
     async def confirmation_by_mail(self, access: RegistrationAccess, code: str) -> ConfirmHold | VerifyEntry:
         """Build the confirmation command. Raises `Problem` unless the code is from the contact's mail."""
@@ -327,8 +326,8 @@ class RegistrationOperations:
         "Its seats go to the waitlist, or back on sale.",
         Audience.HOLDER,
         {},
-        Refusal.UNKNOWN_SEAT,
-        Refusal.SEAT_CHECKED_IN,
+        Refusal.UNKNOWN_TICKET,
+        Refusal.TICKET_CHECKED_IN,
         Refusal.ORGANIZER_MUST_CHANGE,
         "only_together",
         "organizers_only",
@@ -344,11 +343,11 @@ class RegistrationOperations:
             raise Problem("organizers_only")
         if conditional and not await self._submitter.origins.can_verify(access.cached_event):
             raise Problem("no_mail_account")
-        if body.together and body.seat is None:
+        if body.together and body.ticket_number is None:
             raise invalid_body(FieldFault("/seat", "missing"))
         command = Cancel(
             access.registration.id,
-            body.seat,
+            body.ticket_number,
             suspicious=suspicious,
             unless_confirmed=conditional,
             together=body.together or UNSET,
@@ -361,11 +360,11 @@ class RegistrationOperations:
         "If that is full, the seat stays as it is.",
         Audience.CONTACT,
         {"seat": 1, "category": "regular"},
-        Refusal.UNKNOWN_SEAT,
-        Refusal.SEAT_CHECKED_IN,
-        Refusal.UNKNOWN_CATEGORY,
+        Refusal.UNKNOWN_TICKET,
+        Refusal.TICKET_CHECKED_IN,
+        Refusal.UNKNOWN_TICKET_TYPE,
         Refusal.SLOT_NOT_OFFERED,
-        Refusal.CATEGORY_NOT_ON_SALE,
+        Refusal.TICKET_TYPE_NOT_ON_SALE,
         Refusal.FULL,
         Refusal.ACCESS_CODE_REQUIRED,
         Refusal.ADDON_NOT_ALLOWED,
@@ -378,19 +377,19 @@ class RegistrationOperations:
         self, request: HttpRequest, body: MoveBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         if access.link is not None:
-            if body.whole_category:
+            if body.whole_type:
                 raise Problem("organizers_only")
-            check_access_code(access, body.category)
+            check_access_code(access, body.ticket_type)
         # The origin identifies the buyer's network and mailbox, for the limit on unpaid tickets.
         origin = await self._submitter.origins.for_move(request, access.cached_event, access.registration)
         command = Move(
             access.registration.id,
-            body.seat,
-            body.category,
+            body.ticket_number,
+            body.ticket_type,
             origin,
             body.slot,
             body.together,
-            body.whole_category or UNSET,
+            body.whole_type or UNSET,
         )
         return await self.submit_action(request, "move", access, command, body)
 
@@ -400,10 +399,10 @@ class RegistrationOperations:
         "The add-on gets a seat immediately, or joins the waitlist. To remove it, cancel its seat.",
         Audience.CONTACT,
         {"seat": 1, "category": "workshop"},
-        Refusal.UNKNOWN_SEAT,
-        Refusal.UNKNOWN_CATEGORY,
+        Refusal.UNKNOWN_TICKET,
+        Refusal.UNKNOWN_TICKET_TYPE,
         Refusal.SLOT_NOT_OFFERED,
-        Refusal.CATEGORY_NOT_ON_SALE,
+        Refusal.TICKET_TYPE_NOT_ON_SALE,
         Refusal.ACCESS_CODE_REQUIRED,
         Refusal.ADDON_NOT_ALLOWED,
         Refusal.ORGANIZER_MUST_CHANGE,
@@ -413,7 +412,7 @@ class RegistrationOperations:
     async def choose_addon(
         self, request: HttpRequest, body: AddOnBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        command = ChooseAddOn(access.registration.id, body.seat, body.category, body.slot)
+        command = ChooseAddOn(access.registration.id, body.ticket_number, body.ticket_type, body.slot)
         return await self.submit_action(request, "addons", access, command, body)
 
     @change_operation(
@@ -424,11 +423,11 @@ class RegistrationOperations:
         "registration.",
         Audience.HOLDER,
         {"contact": {"name": "Mary Somerville", "email": "mary@example.org"}},
-        Refusal.UNKNOWN_SEAT,
-        Refusal.SEAT_CHECKED_IN,
+        Refusal.UNKNOWN_TICKET,
+        Refusal.TICKET_CHECKED_IN,
         Refusal.ALREADY_REGISTERED,
         Refusal.ORGANIZER_MUST_CHANGE,
-        Refusal.SEATS_PER_PERSON,
+        Refusal.TICKETS_PER_PERSON,
     )
     async def transfer(self, request: HttpRequest, body: TransferBody) -> JsonResponse[Changed]:
         return await self.transfer_to(request, await self.resolve(request, former=True), body)
@@ -459,12 +458,12 @@ class RegistrationOperations:
             cleaned_email(contact.email),
             tag_of(contact.locale or "") or locale,
             answers=body.answers,
-            of_contact=access.link is not None and access.seat is None and access.as_contact,
+            of_contact=access.link is not None and access.ticket_number is None and access.as_contact,
         )
         write_metadata(person, body.metadata, request.actor)
         event, registration = access.cached_event.event, access.registration
-        if body.seat is not None and await self.transfer_splits_off(
-            registration, body.seat, access.cached_event.partition
+        if body.ticket_number is not None and await self.transfer_splits_off(
+            registration, body.ticket_number, access.cached_event.partition
         ):
             # The ticket becomes a registration of its own, in which answers are stored with each ticket.
             move_answers_to_ticket(person, event.spec.form)
@@ -474,17 +473,21 @@ class RegistrationOperations:
         person_hash = access.cached_event.hashes.person(canonical_email(contact.email) or "")
         is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
         return Transfer(
-            registration.id, person_hash, encrypted_contact, body.seat, invoiced=is_invoiced or UNSET
+            registration.id, person_hash, encrypted_contact, body.ticket_number, invoiced=is_invoiced or UNSET
         )
 
-    async def transfer_splits_off(self, registration: Registration, seat: int, partition: int) -> bool:
+    async def transfer_splits_off(
+        self, registration: Registration, ticket_number: int, partition: int
+    ) -> bool:
         """Return whether a ticket transferred from this registration becomes a registration of its own."""
         rules = (
             Since.TRANSFER_SPLITS_HOLD
             if registration.status is RegistrationStatus.HELD
             else Since.TRANSFER_SPLITS_ORDER
         )
-        return splits_off(registration, seat) and await self._submitter.gateway.has_rules(partition, rules)
+        return splits_off(registration, ticket_number) and await self._submitter.gateway.has_rules(
+            partition, rules
+        )
 
     @change_operation(
         "extend",
@@ -527,9 +530,7 @@ class RegistrationOperations:
             waitlist_ahead = await self._ports.queries.waiting_ahead(registration)
         ticket_signer = self._links.signer if access.link is not None else None
         out = add_details(
-            registration_out(registration, ticket_signer, waitlist_ahead),
-            registration,
-            event.spec,
+            registration_out(registration, ticket_signer, waitlist_ahead), registration, event.spec
         )
         add_addon_positions(
             out, await self._waitlists.addons_ahead(registration, access.cached_event.partition)
@@ -545,31 +546,34 @@ class RegistrationOperations:
         else:
             add_holder_balance(out, event, registration)
         row_out(out, decrypted)  # adds the personal data in place
-        if access.seat is not None:
-            restrict_to_attendee(out, access.seat, decrypted)
+        if access.ticket_number is not None:
+            restrict_to_attendee(out, access.ticket_number, decrypted)
         view = view_out(out)  # wraps `out`, so later changes to `out` still show
+        now_ms = self._ports.clock.now_ms()
         view.missing_answers = [
-            MissingAnswer(question.key, seat)
-            for question, seat in missing_answers(event, registration, decrypted, self._ports.clock.now_ms())
+            MissingAnswer(question.key, number)
+            for question, number in missing_answers(event, registration, decrypted, now_ms)
             # An attendee with their own data answers for their ticket, and the contact for everything else.
-            if access.link is None or access.seat == (seat if seat in decrypted.seats else None)
+            if access.link is None
+            or access.ticket_number == (number if number in decrypted.tickets else None)
         ] or UNSET
         if event.spec.join_url:
             presentation = await self._presentations.find_for_page(event)
-            view.join_url = presentation.for_holder(event, registration, access.seat).join_url or UNSET
+            shown = presentation.for_holder(event, registration, access.ticket_number)
+            view.join_url = shown.join_url or UNSET
         if access.link is None and key is not None and registration.former_holders:
             orders = [former.order for former in registration.former_holders]
             people = await previous_holders(self._ports.queries, self._ports.vault, key, registration, orders)
             view.former_holders = [
                 FormerHolderOut(order, person.name, person.email) for order, person in people.items()
             ]
-        if access.seat is not None:
+        if access.ticket_number is not None:
             view.link, view.url = access.link or "", self._links.page(access.link or "")
         elif access.link is not None:
             hide_other_attendees(out, decrypted, registration)
             for index, ticket in registration.indexed(registration.tickets()):
                 if decrypted.person and is_missing_details(registration, index, decrypted.person, event.spec):
-                    out.seats[index].claim_link = self._links.signer.ticket_link(
+                    out.items[index].claim_link = self._links.signer.ticket_link(
                         registration.id, ticket.number, ticket.holder
                     )
             hide_former_tickets(out, registration)
@@ -630,7 +634,7 @@ class RegistrationOperations:
         """
         if (
             access.link is None
-            or access.seat is not None
+            or access.ticket_number is not None
             or await self._series_reader.is_sold_individually(access.cached_event.event)
         ):
             return
@@ -655,7 +659,7 @@ class RegistrationOperations:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
         link = self._links.signer.read_ticket_link(text)
         registration = None if link is None else await self._reads.registration(link.registration)
-        ticket = None if link is None or registration is None else registration.find_item(link.seat)
+        ticket = None if link is None or registration is None else registration.find_item(link.ticket_number)
         if link is None or registration is None or ticket is None:
             raise Problem("unknown_registration")
         if not any(self._links.signer.verify_ticket_link(link, version) for version in ticket.link_holders()):
@@ -758,7 +762,7 @@ class RegistrationOperations:
         response = await self._submitter.submit(
             request, identity, envelope, access.cached_event.partition, access.location
         )
-        return response if access.seat is None else _restrict_to_ticket(response, access)
+        return response if access.ticket_number is None else _restrict_to_ticket(response, access)
 
     async def _check_if_match(
         self, request: HttpRequest, access: RegistrationAccess, envelope: Envelope

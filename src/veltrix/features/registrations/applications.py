@@ -1,7 +1,7 @@
 """Approves or declines an application: POST /v1/registrations/{ref}/approve and /decline.
 
-An application is a registration that needs the organizer's approval. Its `box` field holds the applicant's
-encrypted personal data, and `person` the keyed hash of their e-mail address.
+An application is a registration that needs the organizer's approval. Its `person` is the keyed hash of the
+applicant's e-mail address.
 """
 
 from __future__ import annotations
@@ -64,9 +64,9 @@ class ApplicationOperations:
         *_PROBLEMS,
         Refusal.FULL,
         Refusal.ALREADY_REGISTERED,
-        Refusal.SEATS_PER_PERSON,
+        Refusal.TICKETS_PER_PERSON,
         Refusal.ACCESS_CODE_USED_UP,
-        Refusal.CATEGORY_NOT_ON_SALE,
+        Refusal.TICKET_TYPE_NOT_ON_SALE,
         "person_erased",
         Refusal.WAITLIST_FULL,
         body_required=False,
@@ -78,7 +78,7 @@ class ApplicationOperations:
         command = Approve(registration.id)
         if registration.status is RegistrationStatus.DECLINED:
             # Erased data decrypts to None.
-            if None in await decrypt_payloads(self._vault, registration.event, [registration.box]):
+            if None in await decrypt_payloads(self._vault, registration.event, [registration.payload]):
                 raise Problem("person_erased")
             command = Approve(registration.id, declined_person=registration.person)
         return await self._registrations.submit_action(request, "approve", access, command, body)
@@ -109,7 +109,7 @@ class ApplicationOperations:
         Return None if the applicant's data has already been erased.
         """
         event_id = access.cached_event.event.id
-        old_payload = access.registration.box
+        old_payload = access.registration.payload
         (person,) = await decrypt_payloads(self._vault, event_id, [old_payload])
         if person is None:
             return None

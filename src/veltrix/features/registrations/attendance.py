@@ -1,7 +1,6 @@
 """Lists who attended on which day of an event: GET /v1/events/{event}/attendance.
 
-Each row is one admission ticket (`registration.seats` holds the tickets). Transferred (`passed_on`) tickets
-and test mode orders are omitted.
+Each row is one admission ticket. Transferred (`passed_on`) tickets and test mode orders are omitted.
 """
 
 from __future__ import annotations
@@ -60,7 +59,9 @@ class AttendanceOperations:
                     attendee = attendee_out(registration, index, decrypted)
                     name = attendee.name if attendee else None
                     rows.append(
-                        AttendanceRow(registration.id, ticket.number, name, ticket.category, days, cancelled)
+                        AttendanceRow(
+                            registration.id, ticket.number, name, ticket.ticket_type, days, cancelled
+                        )
                     )
         has_more = len(registrations) > limit
         next_cursor = encode_cursor("attendance", event.id, page[-1].arrival) if has_more else None

@@ -54,9 +54,9 @@ def ticket_numbers_of_person(
     person = decrypted.person
     numbers: list[int] = []
     for index, ticket in registration.indexed(registration.tickets_and_donations(with_ended=True)):
-        # `decrypted.seats` has the holders whose data is encrypted separately; None if erased.
-        if ticket.number in decrypted.seats:
-            holder = decrypted.seats[ticket.number]
+        # `decrypted.tickets` has the holders whose data is encrypted separately; None if erased.
+        if ticket.number in decrypted.tickets:
+            holder = decrypted.tickets[ticket.number]
             email = None if holder is None else holder.email
         elif person is None:
             email = None

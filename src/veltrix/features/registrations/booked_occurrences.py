@@ -205,7 +205,7 @@ class BookingLookup:
         held_ids = {occurrence.registration.id for occurrence in held}
         others = [await self._with_event(other) for other in related if other.id not in held_ids]
         # Keep those that have a new holder but are still charged to this order. Only amounts in the same
-        # currency can be summed, and a registration's currency is that of its tickets (`seats`).
+        # currency can be summed, and a registration's currency is that of its tickets.
         transferred = [
             occurrence
             for occurrence in others
@@ -402,7 +402,7 @@ async def without_cancelled_events(
 
 async def decrypt_contact(vault: Vault, registration: Registration) -> Person | None:
     """Return the personal data of the registration's holder, or None if it was erased."""
-    (person,) = await decrypt_payloads(vault, registration.event, [registration.box])
+    (person,) = await decrypt_payloads(vault, registration.event, [registration.payload])
     return person
 
 
@@ -424,7 +424,7 @@ async def is_same_person(vault: Vault, registration: Registration, other: Regist
 
 async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> bool:
     """Return whether the holder of the registration `visit` also holds the multi-visit pass that paid it."""
-    visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.card)
+    visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.pass_id)
     return (
         visit_pass is not None
         and visit_pass.status is RegistrationStatus.CONFIRMED

@@ -44,7 +44,7 @@ def withdraw_consent(person: Person, key: str, time: str) -> None:
         for consent in person.consents
     ]
     question, _, position = key.partition(".")
-    for place, answers in enumerate((person.answers, *person.seat_answers)):
+    for place, answers in enumerate((person.answers, *person.ticket_answers)):
         if answers and answers.get(question) is True and str(place) == (position or "0"):
             answers[question] = False
 
@@ -54,8 +54,8 @@ def _permission_answers(person: Person, form: Form) -> Iterator[tuple[str, bool]
     for question in form.questions:
         if question.kind is not QuestionKind.PERMISSION:
             continue
-        if question.scope is QuestionScope.REGISTRATION or not person.seat_answers:
+        if question.scope is QuestionScope.REGISTRATION or not person.ticket_answers:
             yield question.key, person.answers.get(question.key) is True
         else:
-            for position, answers in enumerate(person.seat_answers, start=1):
+            for position, answers in enumerate(person.ticket_answers, start=1):
                 yield f"{question.key}.{position}", (answers or {}).get(question.key) is True

@@ -4,7 +4,8 @@ Personal data is stored as an encrypted `Person`, so a change decrypts it, merge
 whole result under a new key. Suppose that Ada registers herself and Bob, giving his e-mail address:
 
 - Ada is the contact. Her secret link (`access.link`) lets her change the registration's data.
-- Bob is a guest, whose data is encrypted separately. His link covers only his ticket (`access.seat`).
+- Bob is a guest, whose data is encrypted separately. His link covers only his ticket
+  (`access.ticket_number`).
 - The organizer needs no link, and alone may correct Ada's address. That is submitted as a `Transfer` to the
   right address, which invalidates the links and tickets that went to the wrong one.
 """
@@ -13,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
-from dataclasses import replace
 from typing import Annotated, Any, Final, Protocol, TypeVar
 
 import msgspec
@@ -27,6 +27,7 @@ from veltrix.domain.languages import tag_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
+from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence
@@ -35,6 +36,7 @@ from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Attendee, Person, PersonalData
 from veltrix.formats.encoding.requested_files import requested_files
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.formats.formatting.email_addresses import canonical_email, cleaned_email, mailbox_of, same_email
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
@@ -106,7 +108,8 @@ class ContactChange(msgspec.Struct, forbid_unknown_fields=True):
     locale: Locale | None = None
 
 
-class SeatChange(msgspec.Struct, forbid_unknown_fields=True):
+@published_as("SeatChange")
+class TicketCorrection(msgspec.Struct, forbid_unknown_fields=True):
     """Changes to one seat. `attendee`: null assigns it to the contact again."""
 
     number: TicketNumber
@@ -126,7 +129,9 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
     combined with other fields."""
 
     contact: ContactChange | None = None
-    seats: Annotated[list[SeatChange], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] = []
+    tickets: Annotated[list[TicketCorrection], Meta(max_length=limits.TICKETS_PER_REGISTRATION_MAX)] = (
+        msgspec.field(default_factory=list, name="seats")
+    )
     answers: AnswerChanges = {}
     form_version: FormVersion | None = None
     metadata: MetadataChanges = {}
@@ -202,7 +207,7 @@ class CorrectionOperations:
             Refusal.FORM_VERSION_OUTDATED,
             Refusal.ALREADY_ENTERED,
             Refusal.ALREADY_REGISTERED,
-            Refusal.SEATS_PER_PERSON,
+            Refusal.TICKETS_PER_PERSON,
             "upgrade_in_progress",
             "organizers_only",
             "not_found",
@@ -241,15 +246,17 @@ class CorrectionOperations:
         ):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         body = await self._accept_answers(body, access, request, decrypted)
-        if access.seat is not None:
-            return await self._build_guest_command(body, access, request, decrypted.seats.get(access.seat))
+        if access.ticket_number is not None:
+            return await self._build_guest_command(
+                body, access, request, decrypted.tickets.get(access.ticket_number)
+            )
         if decrypted.person is None:
             raise Problem("person_erased")
         form = access.cached_event.event.spec.form
         form_version = decrypted.form_version
         old_person = decrypted.person
         answers_changed = (
-            body.form_version is not None or body.answers or any(change.answers for change in body.seats)
+            body.form_version is not None or body.answers or any(change.answers for change in body.tickets)
         )
         # Answers stay with the form version that they were given for, unless the client names another or the
         # event no longer accepts it.
@@ -276,7 +283,7 @@ class CorrectionOperations:
     ) -> ChangeBody:
         """Check the limits of the new answers, and attach their files. Raises `Problem`."""
         event = access.cached_event.event
-        ticket_answers = (change.answers for change in body.seats)
+        ticket_answers = (change.answers for change in body.tickets)
         if faults := [*check_limits(event.spec.form, event.spec.planned_start, body.answers, ticket_answers)]:
             raise invalid_body(*faults)
         files = requested_files(event.spec.form, access.registration, data)
@@ -321,7 +328,7 @@ class CorrectionOperations:
         )
         if former is None:
             raise Problem("not_found")
-        (person,) = await decrypt_payloads(self._vault, registration.event, [former.box])
+        (person,) = await decrypt_payloads(self._vault, registration.event, [former.payload])
         if person is None:
             raise Problem("person_erased")
         faults = list(
@@ -335,7 +342,7 @@ class CorrectionOperations:
         return Transfer(
             registration.id,
             access.cached_event.hashes.person(canonical_email(person.email) or ""),
-            await self._encrypt(person, former.box.form_version, access, request),
+            await self._encrypt(person, former.payload.form_version, access, request),
             corrects=True,
             order=former.order,
         )
@@ -348,14 +355,16 @@ class CorrectionOperations:
         access: RegistrationAccess,
         request: RequestIdentity,
     ) -> tuple[EncryptedPayload, DataDifference | UnsetType]:
-        """Return the `box` and `difference` of a `ChangeAnswers` command.
+        """Return the `payload` and `difference` of a `ChangeAnswers` command.
 
         Unchanged data needs a command too, so that a late retry cannot undo somebody else's change.
         """
         can_compare = await self._submitter.gateway.has_rules(
             access.cached_event.partition, Since.COMPARED_DATA
         )
-        has_other_form = access.seat is None and form_version != access.registration.box.form_version
+        has_other_form = (
+            access.ticket_number is None and form_version != access.registration.payload.form_version
+        )
         difference: DataDifference | UnsetType = UNSET
         if can_compare and _own_details(old) == _own_details(new):
             new = msgspec.structs.replace(old, metadata=new.metadata, metadata_authors=new.metadata_authors)
@@ -380,7 +389,7 @@ class CorrectionOperations:
     ) -> ChangeAnswers:
         """Build the command with which a guest changes their data, or claims a ticket (no `old_person`)."""
         cached_event = access.cached_event
-        ticket_number = access.seat or 0
+        ticket_number = access.ticket_number or 0
         is_claiming = access.is_unclaimed
         if old_person is None and not is_claiming:
             raise Problem("person_erased")
@@ -438,7 +447,7 @@ class CorrectionOperations:
         which to submit it on the guest's behalf. Raises `Problem`."""
         cached_event = access.cached_event
         (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
-        old_person = decrypted.seats.get(number)
+        old_person = decrypted.tickets.get(number)
         if old_person is None:
             raise Problem("person_erased")
         if faults := [*check_email("/email", email, self._settings.current.private_domains)]:
@@ -452,7 +461,7 @@ class CorrectionOperations:
         ticket = access.registration.item(number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
         change = ChangeAnswers(access.registration.id, person_hash, payload, form_version)
-        return replace(access, holder=ticket.holder, seat=number), change
+        return replace(access, holder=ticket.holder, ticket_number=number), change
 
     def _now(self) -> str:
         return format_timestamp(self._clock.now_ms())
@@ -496,17 +505,17 @@ class CorrectionOperations:
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
         ticket_count = len(registration.item_numbers())
         attendees = _pad_with_none(old_person.attendees, ticket_count)
-        ticket_answers = _pad_with_none(old_person.seat_answers, ticket_count)
-        for index, change in enumerate(body.seats):
+        ticket_answers = _pad_with_none(old_person.ticket_answers, ticket_count)
+        for index, change in enumerate(body.tickets):
             faults += self._change_ticket(f"/seats/{index}", change, access, attendees, ticket_answers)
         new_person.attendees = attendees if any(attendees) else []
-        new_person.seat_answers = ticket_answers if any(ticket_answers) else []
+        new_person.ticket_answers = ticket_answers if any(ticket_answers) else []
         record_permissions(new_person, form, form_version or form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
         faults += check_texts("/metadata", new_person.metadata)
         faults += _check_size(new_person)
         if form_version == form.version:
-            form = form.with_former_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
+            form = form.with_former_choices(chosen_keys([old_person.answers, *old_person.ticket_answers]))
             faults += _check_form(form, registration, body, old_person, new_person.answers, ticket_answers)
         if faults:
             raise invalid_body(*faults)
@@ -515,7 +524,7 @@ class CorrectionOperations:
     def _change_ticket(
         self,
         pointer: str,
-        change: SeatChange,
+        change: TicketCorrection,
         access: RegistrationAccess,
         attendees: list[Attendee | None],
         answers: list[dict[str, FormAnswer] | None],
@@ -527,7 +536,7 @@ class CorrectionOperations:
             index for index, number in enumerate(registration.item_numbers()) if number == change.number
         ]
         # A ticket with its own payload belongs to a guest, and is changed through the guest's link.
-        if not indexes or registration.item(change.number).box is not None:
+        if not indexes or registration.item(change.number).payload is not None:
             return [FieldFault(f"{pointer}/number", "no_id")]
         faults: list[FieldFault] = []
         if change.attendee is not UNSET:
@@ -547,7 +556,7 @@ def _own_details(person: Person) -> tuple[object, ...]:
     """Return the editable data of whose changes the person is told. Empty and missing entries are equal."""
     by_ticket = [
         {index: entry for index, entry in enumerate(entries) if entry}
-        for entries in (person.attendees, person.seat_answers)
+        for entries in (person.attendees, person.ticket_answers)
     ]
     return person.name, person.locale, person.answers, person.consents, by_ticket
 
@@ -574,9 +583,9 @@ def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:
 def _keep_withdrawals(changes: ChangeBody, shown: RegistrationOut) -> None:
     """Remove the answers with which an outdated copy would renew a withdrawn consent."""
     withdrawn = {consent.key for consent in shown.consents or () if consent.withdrawn_at}
-    positions = {ticket.number: position for position, ticket in enumerate(shown.seats, start=1)}
+    positions = {ticket.number: position for position, ticket in enumerate(shown.items, start=1)}
     changes.answers = {key: answer for key, answer in changes.answers.items() if key not in withdrawn}
-    for ticket in changes.seats:
+    for ticket in changes.tickets:
         position = positions.get(ticket.number)
         ticket.answers = {
             key: answer for key, answer in ticket.answers.items() if f"{key}.{position}" not in withdrawn
@@ -602,14 +611,16 @@ def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: Persona
     # Names are keyed by ticket number, and the contact's by None. The first ticket defaults to the contact.
     old_names: dict[int | None, str] = {
         number: person.name
-        for people in (attendees, data.seats)
+        for people in (attendees, data.tickets)
         for number, person in people.items()
         if person
     }
     if contact is not None:
         old_names = {None: contact.name, numbers[0]: contact.name} | old_names
-    new_names = {} if body.contact is None or body.contact.name is None else {access.seat: body.contact.name}
-    for change in body.seats:
+    new_names = (
+        {} if body.contact is None or body.contact.name is None else {access.ticket_number: body.contact.name}
+    )
+    for change in body.tickets:
         if change.attendee is not UNSET:
             new_names[change.number] = change.attendee.name if change.attendee else old_names.get(None, "")
     return any(name.strip() != old_names[number] for number, name in new_names.items() if number in old_names)
@@ -625,8 +636,8 @@ def _drop_obsolete_answers(person: Person, form: Form) -> Person:
     return msgspec.structs.replace(
         person,
         answers=only_current(person.answers, QuestionScope.REGISTRATION),
-        seat_answers=[
-            answers and only_current(answers, QuestionScope.SEAT) for answers in person.seat_answers
+        ticket_answers=[
+            answers and only_current(answers, QuestionScope.SEAT) for answers in person.ticket_answers
         ],
     )
 
@@ -665,16 +676,16 @@ def _check_form(
     answers_by_ticket: list[dict[str, FormAnswer] | None],
 ) -> list[FieldFault]:
     """Validate the answers against the current form. One ticket's missing answer does not block another's."""
-    old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.item_numbers()))
+    old_ticket_answers = _pad_with_none(old_person.ticket_answers, len(registration.item_numbers()))
     ticket_answers: list[dict[str, FormAnswer]] = []
     ticket_types = []
     # The keys of the changed answers, by the JSON path of their ticket; "" is the registration itself.
     changed_keys = {"": [*body.answers]}
     for index, ticket in registration.indexed(registration.tickets_and_donations()):
-        # Skip guests, whose answers are in their own encrypted data (`box`).
-        if ticket.box is None:
+        # Skip guests, whose answers are in their own encrypted data.
+        if ticket.payload is None:
             changed_keys[f"/seats/{len(ticket_answers)}"] = [
-                key for change in body.seats if change.number == ticket.number for key in change.answers
+                key for change in body.tickets if change.number == ticket.number for key in change.answers
             ]
             new_and_old = (answers_by_ticket[index] or {}, old_ticket_answers[index] or {})
             ticket_types.append(registration.ticket_types_of(ticket.number))

@@ -31,7 +31,7 @@ class ExportColumn(NamedTuple):
     name: str
     kind: ColumnType = ColumnType.TEXT
     cell: Callable[[Any], Any] | None = None
-    """Takes the cell from a `RegistrationOut` or a `SeatRow`. The default is the row's field `name`."""
+    """Takes the cell from a `RegistrationOut` or an `ExportedTicket`, by default its field `name`."""
     workbook_name: str = ""
     """The name of a column of minor units in workbooks, which show amounts instead."""
 
@@ -52,7 +52,7 @@ def _of_draw_entry(field: str) -> Callable[[Any], Any]:
 
 
 def _active_ticket_types(row: Any) -> list[str]:
-    return [ticket.category for ticket in row.seats if ticket.status == "active"]
+    return [ticket.ticket_type for ticket in row.items if ticket.status == "active"]
 
 
 COLUMNS: Final[dict[ColumnGroup, tuple[ExportColumn, ...]]] = {
@@ -78,11 +78,11 @@ COLUMNS: Final[dict[ColumnGroup, tuple[ExportColumn, ...]]] = {
         ExportColumn("arrival"),
         ExportColumn("registration_status"),
         ExportColumn("number", ColumnType.NUMBER),
-        ExportColumn("category"),
+        ExportColumn("category", cell=attrgetter("ticket_type")),
         ExportColumn("status"),
         ExportColumn("amount_minor", ColumnType.PRICE, workbook_name="price"),
         ExportColumn("currency"),
-        ExportColumn("ticket"),
+        ExportColumn("ticket", cell=attrgetter("ticket_code")),
         ExportColumn("checked_in_at", ColumnType.TIME),
         ExportColumn("name"),
         ExportColumn("email"),
@@ -108,7 +108,7 @@ COLUMNS: Final[dict[ColumnGroup, tuple[ExportColumn, ...]]] = {
     ColumnGroup.PLACES: (
         ExportColumn("slot"),
         ExportColumn("slot_starts_at"),
-        ExportColumn("spot"),
+        ExportColumn("spot", cell=attrgetter("seat")),
         ExportColumn("addon_to"),
         ExportColumn("price_minor", cell=lambda row: str(row.amount_minor)),
     ),

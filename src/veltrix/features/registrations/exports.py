@@ -19,7 +19,7 @@ from veltrix.domain.events.event import Event, EventSpec, EventStatus, QuestionS
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.registrations.exported_columns import COLUMNS, ColumnGroup, ExportColumn
 from veltrix.features.registrations.readable_rows import ReadableRows, place_cell, place_columns
-from veltrix.features.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
+from veltrix.features.registrations.rows import ExportedTicket, RegistrationBatches, RegistrationRows
 from veltrix.features.registrations.scan import scan_registrations
 from veltrix.features.registrations.selections import (
     FILTER_PARAMS,
@@ -284,7 +284,7 @@ def _columns(spec: EventSpec, by: str, metadata_keys: list[str]) -> list[ExportC
 def _keyed_column(field: str, key: str, kind: ColumnType = ColumnType.TEXT) -> ExportColumn:
     """Return the column for one key of a row's mapping, such as `answers.diet`."""
 
-    def cell(row: RegistrationOut | SeatRow) -> Any:
+    def cell(row: RegistrationOut | ExportedTicket) -> Any:
         value = (getattr(row, field) or {}).get(key)
         return ", ".join(value) if isinstance(value, list) else value
 
@@ -295,9 +295,9 @@ def _place_column(column: ExportColumn) -> ExportColumn:
     """Extend a column of tickets to registrations, whose cell lists all their active tickets."""
     get_ticket_cell = column.cell_getter()
 
-    def cell(row: RegistrationOut | SeatRow) -> Any:
-        if isinstance(row, SeatRow):
+    def cell(row: RegistrationOut | ExportedTicket) -> Any:
+        if isinstance(row, ExportedTicket):
             return get_ticket_cell(row) or None
-        return place_cell(column.name, [ticket for ticket in row.seats if ticket.status == "active"]) or None
+        return place_cell(column.name, [ticket for ticket in row.items if ticket.status == "active"]) or None
 
     return column._replace(cell=cell)

@@ -95,10 +95,10 @@ _AUTOMATIC_FACTS: Final = frozenset(
 )
 """Facts that are attributed to the system: promotions from the waitlist, and expiries."""
 _PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
-_SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO_CHECK_IN: FactKind.SEAT_CHECK_IN_UNDONE}
+_SCAN_FACTS: Final = {CHECK_IN: FactKind.TICKET_CHECKED_IN, UNDO_CHECK_IN: FactKind.TICKET_CHECK_IN_UNDONE}
 """The kind of entry to show for each check-in operation in the audit log."""
 _FACTS_WITH_TICKET_TYPE: Final = frozenset(
-    {FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED}
+    {FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_TICKET_CANCELLED}
 )
 _REASONS_SHOWN_AS_KIND: Final = frozenset(
     {
@@ -165,8 +165,8 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     kind: str
     by: str | None
     name: str | None = None
-    seat: int | UnsetType = UNSET  # the ticket's number
-    category: str | UnsetType = UNSET  # the key of the ticket type
+    ticket_number: int | UnsetType = msgspec.field(default=UNSET, name="seat")  # the ticket's number
+    ticket_type: str | UnsetType = msgspec.field(default=UNSET, name="category")  # the key of the ticket type
     slot: str | UnsetType = UNSET
     amount_minor: int | UnsetType = UNSET
     currency: str | UnsetType = UNSET
@@ -312,11 +312,11 @@ class HistoryOperations:
                 time=format_timestamp(numbered.log_time_ms), kind=kind, by=actor_kind, name=actor_name
             )
             entry.reason = _money_reason(fact)
-            if fact.seat is not None:
-                entry.seat = fact.seat
-                ticket = registration.find_item(fact.seat)
+            if fact.ticket_number is not None:
+                entry.ticket_number = fact.ticket_number
+                ticket = registration.find_item(fact.ticket_number)
                 if ticket and fact.kind in _FACTS_WITH_TICKET_TYPE:
-                    entry.category, entry.slot = ticket.category, ticket.slot
+                    entry.ticket_type, entry.slot = ticket.ticket_type, ticket.slot
                 elif ticket and ticket.addon is not UNSET:
                     entry.slot = ticket.slot
             if amount_minor:
@@ -412,9 +412,9 @@ def _legacy_check_ins(
                 ticket.checked_in_ms,
                 HistoryEntry(
                     time=format_timestamp(ticket.checked_in_ms),
-                    kind=FactKind.SEAT_CHECKED_IN,
+                    kind=FactKind.TICKET_CHECKED_IN,
                     by=Actor.ORGANIZER.value,
-                    seat=ticket.number,
+                    ticket_number=ticket.number,
                 ),
             )
 

@@ -115,7 +115,7 @@ class RegistrationListOperations:
         )
         rows = await self._build_rows(cached_event, page)
         for row in rows:
-            row.matching_seats = ticket_numbers.get(row.id, UNSET)
+            row.matching_tickets = ticket_numbers.get(row.id, UNSET)
         return RegistrationPage(rows, next_cursor)
 
     async def _search(self, cached_event: CachedEvent, query: dict[str, str], limit: int) -> RegistrationPage:

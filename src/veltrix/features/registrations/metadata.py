@@ -46,7 +46,7 @@ def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
     """
     authors = registration.metadata_authors or {}
     is_from_elsewhere = registration.source == Source.IMPORT or any(
-        ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in registration.seats
+        ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in registration.items
     )
     return {
         key: value

@@ -106,7 +106,7 @@ class People:
             return await self.totals(event.id, wait_s=0)
         candidates = []
         async for page in orders.pages(labels):
-            contacts = await decrypt_payloads(self._vault, event.id, [order.box for order in page])
+            contacts = await decrypt_payloads(self._vault, event.id, [order.payload for order in page])
             for order, contact in zip(page, contacts, strict=True):
                 candidates.append((order, mailbox_of(contact.email) if contact else ""))
         return Totals(suspicious=suspicious_groups(event.spec, candidates))

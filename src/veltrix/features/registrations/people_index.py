@@ -14,7 +14,7 @@ import asyncio
 import sys
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from operator import attrgetter
 from typing import Final
@@ -25,6 +25,7 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
 from veltrix.domain.slots.timetable import event_slots
+from veltrix.domain.values import replace
 from veltrix.features.registrations.order_rows.figures import labels_of, order_row, rows_outdated_by
 from veltrix.features.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
 from veltrix.features.registrations.suspicious_holds import suspicious_groups
@@ -391,11 +392,11 @@ def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tupl
     person = data.person
     answer_sets = [] if person is None else [person.answers]
     for index, ticket in registration.indexed(registration.tickets()):
-        if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
-            holder = data.seats[ticket.number]
+        if ticket.number in data.tickets:  # the attendee's data is stored apart from the contact's
+            holder = data.tickets[ticket.number]
             answer_sets.append({} if holder is None else holder.answers)
-        elif person is not None and index < len(person.seat_answers):
-            answer_sets.append(person.seat_answers[index] or {})
+        elif person is not None and index < len(person.ticket_answers):
+            answer_sets.append(person.ticket_answers[index] or {})
     for question, answer in ((key, value) for answers in answer_sets for key, value in answers.items()):
         for item in answer if isinstance(answer, list) else [answer]:
             text = str(item).lower() if isinstance(item, bool) else str(item)

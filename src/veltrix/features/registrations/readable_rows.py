@@ -2,7 +2,7 @@
 
 A row shows either a registration ("Ada, 2 x Regular, Confirmed") or one ticket with its add-ons. Each column
 is paired with a function that takes its cell from a `_Row`. The inputs are API objects, in which a ticket is
-called a `SeatRow` or `SeatOut`.
+called a `ExportedTicket` or `TicketOut`.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from veltrix.domain.events.event import Day, EventSpec, Question, QuestionKind, QuestionScope
+from veltrix.domain.values import attribute_of
 from veltrix.features.registrations.answer_labels import format_answer, labels_for_answers
 from veltrix.features.registrations.metadata import exported_metadata
 from veltrix.formats.formatting.formats import amount
@@ -21,12 +22,12 @@ from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
-from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
+from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, TicketOut
 from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 
 if TYPE_CHECKING:
-    from veltrix.features.registrations.rows import SeatRow
+    from veltrix.features.registrations.rows import ExportedTicket
 
 _COLUMN_TYPES: Final = {
     **dict.fromkeys(("price", "total", "paid", "due"), ColumnType.PRICE),
@@ -39,18 +40,18 @@ class _Row(NamedTuple):
     """The data for one row: a registration with all its tickets, or with one ticket and its add-ons."""
 
     registration: RegistrationOut
-    tickets: Sequence[SeatRow]
+    tickets: Sequence[ExportedTicket]
     is_event_cancelled: bool
     """Whether the event is cancelled."""
 
     @property
-    def ticket(self) -> SeatRow:
+    def ticket(self) -> ExportedTicket:
         return self.tickets[0]
 
     @property
-    def priced_units(self) -> list[SeatRow]:
+    def priced_units(self) -> list[ExportedTicket]:
         """The tickets without the further members of group tickets."""
-        members = {item.number for item in self.registration.seats if item.part_of}
+        members = {item.number for item in self.registration.items if item.part_of}
         return [ticket for ticket in self.tickets if ticket.number not in members]
 
 
@@ -60,27 +61,28 @@ _CellGetter = Callable[[_Row], Any]
 def place_columns(spec: EventSpec) -> list[str]:
     """Return the columns, besides the ticket type, that an import needs to restore the event's tickets.
 
-    They hold a ticket's time slot, its reserved seat (`spot`), the ticket that an add-on belongs to, and the
-    price if buyers can choose one.
+    They hold a ticket's time slot, its reserved seat, the ticket that an add-on belongs to, and the price if
+    buyers can choose one.
     """
-    has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.categories)
-    has_open_price = any(ticket_type.minimum_minor is not None for ticket_type in spec.categories)
+    has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.ticket_types)
+    has_open_price = any(ticket_type.minimum_minor is not None for ticket_type in spec.ticket_types)
     used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons, "price_minor": has_open_price}
     return [name for name, is_used in used.items() if is_used]
 
 
-def place_cell(name: str, tickets: Sequence[SeatRow | SeatOut]) -> str:
+def place_cell(name: str, tickets: Sequence[ExportedTicket | TicketOut]) -> str:
     """Return the tickets' values for column `name`, separated by semicolons.
 
     For `addon_to`, the value is the position of the add-on's parent ticket in the row, counted from 1.
     """
     if name == "price_minor":
         return ";".join(
-            str((each.price if isinstance(each, SeatOut) else each).amount_minor) for each in tickets
+            str((each.price if isinstance(each, TicketOut) else each).amount_minor) for each in tickets
         )
     positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
+    attribute = attribute_of(TicketOut, name)
     values = (
-        positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, name)
+        positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, attribute)
         for ticket in tickets
     )
     return ";".join(str(value or "").replace(";", " ") for value in values)
@@ -117,7 +119,7 @@ class ReadableRows:
         ]
         # The readable labels include dates and counts, which an import cannot parse. So add columns with the
         # raw keys of ticket types and places. A place column uses its field name as its heading.
-        if (places := place_columns(spec)) or any(kind.admits > 1 for kind in spec.categories):
+        if (places := place_columns(spec)) or any(kind.admits > 1 for kind in spec.ticket_types):
             columns_with_getters += [
                 _key_column(heading="categories", name="category"),
                 *map(_key_column, places, places),
@@ -126,11 +128,11 @@ class ReadableRows:
         self.sheet_spec = SheetSpec(
             [column for column, _ in columns_with_getters],
             spec.time_zone,
-            currency=spec.categories[0].currency,
+            currency=spec.ticket_types[0].currency,
         )
 
     def rows(
-        self, registration: RegistrationOut, tickets: Sequence[SeatRow], *, called_off: bool
+        self, registration: RegistrationOut, tickets: Sequence[ExportedTicket], *, called_off: bool
     ) -> Iterator[list[Any]]:
         """Yield the rows of a registration. `called_off` means that the event is cancelled.
 
@@ -184,7 +186,7 @@ class ReadableRows:
         if self._spec.payment is not None:
             yield "reference", _balance_cell(lambda balance: balance.reference)
         yield "checked_in", lambda row: row.ticket.checked_in_at
-        yield "code", lambda row: row.ticket.ticket
+        yield "code", lambda row: row.ticket.ticket_code
         yield "contact_name", lambda row: row.ticket.contact_name
         yield "contact_email", lambda row: row.ticket.contact_email
 
@@ -200,13 +202,13 @@ class ReadableRows:
         )
         return f"{status}, {self._texts['export']['not_paid']}" if is_unpaid else status
 
-    def _format_tickets(self, tickets: Iterable[SeatRow]) -> str:
+    def _format_tickets(self, tickets: Iterable[ExportedTicket]) -> str:
         """Return the ticket type titles, with a count where there are several: "2 x Regular, Student"."""
         counts = Counter(self._title(ticket.kind) for ticket in tickets)
         return ", ".join(title if count == 1 else f"{count} × {title}" for title, count in counts.items())
 
     def _format_seats(self, row: _Row) -> str:
-        return reserved_seats_label([ticket.spot for ticket in row.tickets if ticket.spot], self._language)
+        return reserved_seats_label([ticket.seat for ticket in row.tickets if ticket.seat], self._language)
 
     def _format_payments(self, balance: BalanceOut) -> str:
         """Return the amount and source of each payment."""

@@ -8,8 +8,7 @@ waits only for the log and the decision.
 The API, the checkout's script and its plain form all wait in the intake queue and then call `prepare_order`.
 Imports and bookings of several occurrences build their commands here too, through `build_envelope`.
 
-The body's `seats` are the requested tickets, each with a ticket type (`category`) and perhaps a reserved seat
-(`spot`).
+The body lists the requested tickets, each with a ticket type and perhaps a reserved seat.
 """
 
 from __future__ import annotations
@@ -97,29 +96,29 @@ def validate_registration(
         faults = [fault for fault in faults if fault.field != "/contact/email"]
     version = form.version if body.form_version is None else body.form_version
     has_answers = bool(body.answers)
-    for ticket in body.seats:
+    for ticket in body.tickets:
         has_answers = has_answers or bool(ticket.answers)
     # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
     if (has_answers or form.questions) and version == form.version:
         # A question can depend on a ticket's type and add-ons. A donation has no attendee to ask.
         ticket_types = [
-            () if spec.is_donation(ticket.category) else (ticket.category, *dict(ticket.all_addons()))
-            for ticket in body.seats
+            () if spec.is_donation(ticket.ticket_type) else (ticket.ticket_type, *dict(ticket.all_addons()))
+            for ticket in body.tickets
         ]
         faults += check_answers(
-            form, body.answers, [ticket.answers or {} for ticket in body.seats], ticket_types
+            form, body.answers, [ticket.answers or {} for ticket in body.tickets], ticket_types
         )
     if has_answers:
         faults += check_limits(
-            form, spec.planned_start, body.answers, (ticket.answers or {} for ticket in body.seats)
+            form, spec.planned_start, body.answers, (ticket.answers or {} for ticket in body.tickets)
         )
     if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]
     elif faults:
         # A ticket with `answers_later` may leave required questions unanswered for now.
         deferred_prefixes = tuple(
-            f"/seats/{index}/" for index, ticket in enumerate(body.seats) if ticket.answers_later
+            f"/seats/{index}/" for index, ticket in enumerate(body.tickets) if ticket.answers_later
         )
         faults = [
             fault
@@ -135,17 +134,19 @@ def validate_registration(
 
 def add_ticket_choices(body: RegisterBody, register: Register) -> None:
     """Copy the add-ons, time slots, requested seats and chosen prices to the command."""
-    if any(ticket.addons or ticket.timed_addons or ticket.slot for ticket in body.seats):
-        addons = [(index, *addon) for index, ticket in enumerate(body.seats) for addon in ticket.all_addons()]
+    if any(ticket.addons or ticket.timed_addons or ticket.slot for ticket in body.tickets):
+        addons = [
+            (index, *addon) for index, ticket in enumerate(body.tickets) for addon in ticket.all_addons()
+        ]
         register.addons = tuple(ChosenAddOn(index, key) for index, key, _ in addons) or UNSET
         # The command has one time slot for each ticket, followed by one for each add-on.
-        slots = (*(ticket.slot or None for ticket in body.seats), *(slot for _, _, slot in addons))
+        slots = (*(ticket.slot or None for ticket in body.tickets), *(slot for _, _, slot in addons))
         register.slots = slots if any(slots) else UNSET
-    if any(ticket.spot for ticket in body.seats):
-        register.spots = tuple(ticket.spot or None for ticket in body.seats)
-    if any(ticket.price_minor is not UNSET for ticket in body.seats):
+    if any(ticket.seat for ticket in body.tickets):
+        register.seats = tuple(ticket.seat or None for ticket in body.tickets)
+    if any(ticket.price_minor is not UNSET for ticket in body.tickets):
         register.prices = tuple(
-            None if ticket.price_minor is UNSET else ticket.price_minor for ticket in body.seats
+            None if ticket.price_minor is UNSET else ticket.price_minor for ticket in body.tickets
         )
 
 
@@ -153,8 +154,8 @@ def _check_requested_seats(event: Event, body: RegisterBody) -> None:
     hall = hall_of(event.spec)
     unknown = [
         index
-        for index, ticket in enumerate(body.seats)
-        if ticket.spot and not (hall and ticket.spot in hall.seats)
+        for index, ticket in enumerate(body.tickets)
+        if ticket.seat and not (hall and ticket.seat in hall.seats)
     ]
     if unknown:
         raise Problem(
@@ -167,15 +168,15 @@ def _missing_attendee_faults(body: RegisterBody, spec: EventSpec) -> list[FieldF
     none."""
     return [
         FieldFault(f"/seats/{index}/attendee", "no_attendee")
-        for index, ticket in enumerate(body.seats)
+        for index, ticket in enumerate(body.tickets)
         if index
         and ticket.attendee is None
-        and not (ticket.answers_later or spec.is_donation(ticket.category))
+        and not (ticket.answers_later or spec.is_donation(ticket.ticket_type))
     ]
 
 
 def _recipients(body: RegisterBody) -> list[str]:
-    guests = [ticket.attendee.email for ticket in body.seats if ticket.attendee and ticket.attendee.email]
+    guests = [ticket.attendee.email for ticket in body.tickets if ticket.attendee and ticket.attendee.email]
     return [body.contact.email, *guests]
 
 
@@ -239,8 +240,8 @@ class RegisterHandler:
             Refusal.INVITATION_USED,
             "unknown_invitation",
             Refusal.FORM_VERSION_OUTDATED,
-            Refusal.UNKNOWN_CATEGORY,
-            Refusal.CATEGORY_NOT_ON_SALE,
+            Refusal.UNKNOWN_TICKET_TYPE,
+            Refusal.TICKET_TYPE_NOT_ON_SALE,
             Refusal.PARTY_TOO_LARGE,
             Refusal.SLOT_NOT_OFFERED,
             Refusal.ADDON_NOT_ALLOWED,
@@ -251,7 +252,7 @@ class RegisterHandler:
             "no_invoice_details",
             "only_together",
             Refusal.ALREADY_REGISTERED,
-            Refusal.SEATS_PER_PERSON,
+            Refusal.TICKETS_PER_PERSON,
             Refusal.FULL,
             Refusal.WAITLIST_FULL,
             *UNPAID_REFUSALS,
@@ -347,7 +348,7 @@ class RegisterHandler:
             return decided
         await self.limit_total(cached_event, envelope, shown_total_minor)
         await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
-        self._demand.add(event.id, [ticket.category for ticket in body.seats])
+        self._demand.add(event.id, [ticket.ticket_type for ticket in body.tickets])
         return envelope
 
     async def _check_organizer_fields(
@@ -439,7 +440,7 @@ class RegisterHandler:
         with one mail for a booking of `dates` occurrences, whose first command is `first_date`.
         """
         event = cached_event.event
-        if not event.spec.are_donations(ticket.category for ticket in body.seats):
+        if not event.spec.are_donations(ticket.ticket_type for ticket in body.tickets):
             await self._check_sold_separately(
                 event, public=source is Source.PUBLIC and dates == 1 and not incomplete
             )
@@ -451,7 +452,7 @@ class RegisterHandler:
         command_id = command_id or self._submitter.command_id(request, cached_event)
         if form.questions and form.file_keys:
             body = await self._files.attach(event, command_id, body)
-        body = msgspec.structs.replace(body, seats=with_whole_groups(event.spec, body.seats))
+        body = msgspec.structs.replace(body, tickets=with_whole_groups(event.spec, body.tickets))
         hashes = cached_event.hashes
         person = person_of(body, locale)
         write_metadata(person, body.metadata, request.actor)
@@ -461,7 +462,7 @@ class RegisterHandler:
         register = Register(
             hashes.person(email or command_id),  # each guest without an address is a distinct person
             await self._submitter.encrypt(person, event.id, command_id, form_version),
-            tuple([ticket.category for ticket in body.seats]),
+            tuple([ticket.ticket_type for ticket in body.tickets]),
             form_version,
             None if code is None else resolve_code_name(cached_event, code),
             source,
@@ -546,12 +547,12 @@ class RegisterHandler:
         support them.
         """
         event_id = cached_event.event.id
-        if not any(ticket.attendee is not None and ticket.attendee.email for ticket in body.seats):
+        if not any(ticket.attendee is not None and ticket.attendee.email for ticket in body.tickets):
             return None
         if not await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_ENCRYPTION):
             return None
         guests: list[Guest | None] = []
-        for index, ticket in enumerate(body.seats):
+        for index, ticket in enumerate(body.tickets):
             email = None if ticket.attendee is None else canonical_email(ticket.attendee.email or "")
             if ticket.attendee is None or email is None or email == contact_email:
                 guests.append(None)
@@ -562,8 +563,8 @@ class RegisterHandler:
             guest.answers, guest.quiet = ticket.answers or {}, person.quiet
             record_permissions(guest, cached_event.event.spec.form, form_version)
             person.attendees[index] = None
-            if person.seat_answers:
-                person.seat_answers[index] = None
+            if person.ticket_answers:
+                person.ticket_answers[index] = None
             payload = await self._submitter.encrypt(guest, event_id, command_id, form_version)
             guests.append(Guest(cached_event.hashes.person(email), payload))
         return tuple(guests) if any(guests) else None

@@ -2,8 +2,8 @@
 
 Sales are counted per quarter of an hour, so that they can be summed by day in any time zone.
 
-Answers are counted per group of similar tickets, so that a report can filter by ticket type (`category`). If
-Ada has a paid regular ticket and chose a vegan meal, the group "regular, seated, paid" counts three pairs:
+Answers are counted per group of similar tickets, so that a report can filter by ticket type. If Ada has a
+paid regular ticket and chose a vegan meal, the group "regular, seated, paid" counts three pairs:
 
 - `("diet", "vegan")`: she gave this answer.
 - `("diet", _ANY)`: she answered the question.
@@ -75,11 +75,11 @@ class _AnswerGroup(NamedTuple):
     """The (ticket type, state) pairs of the tickets and add-ons."""
     unpaid: bool
 
-    def best_state(self, categories: list[str]) -> int | None:
+    def best_state(self, ticket_types: list[str]) -> int | None:
         """Return the best state (seated before waiting) of the group's tickets of these types, or None if it
         has none.
         """
-        states = [state for key, state in self.ticket_states if _ANY in categories or key in categories]
+        states = [state for key, state in self.ticket_states if _ANY in ticket_types or key in ticket_types]
         return min(states) if states else None
 
 
@@ -106,7 +106,8 @@ class ReportTotals:
             is_admission = item.admits  # whether it admits a person, unlike an add-on
             slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
             sales_row = self._sales.setdefault(
-                (quarter, item.category, slot_row, is_admission, charged_rates(registration, item)), [0] * 6
+                (quarter, item.ticket_type, slot_row, is_admission, charged_rates(registration, item)),
+                [0] * 6,
             )
             sales_row[_SALES] += times * (
                 amounts[item.number] - _test_money_minor(registration, item, *_SALES_POTS)
@@ -121,7 +122,7 @@ class ReportTotals:
                 )
             if state != _CANCELLED and not item.donation:
                 ticket_number = item.number if item.addon is UNSET else item.addon.ticket
-                states_by_ticket.setdefault(ticket_number, []).append((item.category, state))
+                states_by_ticket.setdefault(ticket_number, []).append((item.ticket_type, state))
         if not states_by_ticket:
             return
         all_states = tuple(
@@ -149,24 +150,28 @@ class ReportTotals:
 
     def counts(self, query: ReportQuery) -> Counts:
         zone = ZoneInfo(query.time_zone)
-        categories = query.category.split(",")
+        ticket_types = query.ticket_type.split(",")
         sales_by_type = dict[str, Sales]()
         sales_by_day = dict[str, Sales]()
         sales_by_row = dict[str, dict[str, Sales]]()
-        for (quarter, category, slot_row, is_admission, rates), sales_row in sorted(self._sales.items()):
+        for (quarter, ticket_type, slot_row, is_admission, rates), sales_row in sorted(self._sales.items()):
             if not any(sales_row):
                 continue
-            _add_sales(sales_by_type.setdefault(category, Sales()), sales_row, rates)
-            _add_sales(sales_by_row.setdefault(category, {}).setdefault(slot_row, Sales()), sales_row, rates)
-            if _ANY in categories or category in categories:
+            _add_sales(sales_by_type.setdefault(ticket_type, Sales()), sales_row, rates)
+            _add_sales(
+                sales_by_row.setdefault(ticket_type, {}).setdefault(slot_row, Sales()), sales_row, rates
+            )
+            if _ANY in ticket_types or ticket_type in ticket_types:
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
-                counted = sales_row if is_admission or query.category else [0, 0, 0, 0, *sales_row[_AMOUNT:]]
+                counted = (
+                    sales_row if is_admission or query.ticket_type else [0, 0, 0, 0, *sales_row[_AMOUNT:]]
+                )
                 _add_sales(sales_by_day.setdefault(day, Sales()), counted, rates)
         totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
-            state = group.best_state(categories)
+            state = group.best_state(ticket_types)
             if state is None:
                 continue
             for (question, value), count in counts.items():
@@ -190,11 +195,11 @@ def report_answers_of(registration: Registration, data: PersonalData) -> ReportA
     answer_sets = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
     for index, ticket in registration.indexed(registration.tickets()):
         answers: dict[str, Answer] | None = None
-        if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
-            holder = data.seats[ticket.number]
+        if ticket.number in data.tickets:  # the attendee's data is stored apart from the contact's
+            holder = data.tickets[ticket.number]
             answers = None if holder is None else holder.answers
-        elif person is not None and index < len(person.seat_answers):
-            answers = person.seat_answers[index]
+        elif person is not None and index < len(person.ticket_answers):
+            answers = person.ticket_answers[index]
         answer_sets.append(tuple(_answer_pairs(shown_answers(answers).items())))
     return tuple(answer_sets)
 
@@ -268,7 +273,7 @@ def _sales_by_item(registration: Registration) -> Counter[int]:
         return amounts
     for charge in account.charges:
         if charge.pot in _SALES_POTS:
-            amounts[charge.seat] += charge.amount_minor
+            amounts[charge.ticket_number] += charge.amount_minor
     return amounts
 
 
@@ -280,7 +285,7 @@ def _test_money_minor(registration: Registration, ticket: Ticket, *pots: Pot) ->
     return sum(
         part.amount_minor
         for part in account.funds
-        if part.payment in account.test_payments and part.seat == ticket.number and part.pot in pots
+        if part.payment in account.test_payments and part.ticket_number == ticket.number and part.pot in pots
     )
 
 

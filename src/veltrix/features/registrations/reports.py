@@ -1,4 +1,4 @@
-"""An event's report: sales by ticket type (`category` in the API) and by day, and counts of form answers.
+"""An event's report: sales by ticket type and by day, and counts of form answers.
 
 Each count has three figures, such as "vegan: 12 with a seat, 2 of them unpaid, and 3 on the waitlist". The
 search index supplies them as a `Standing`, and the API returns them as `People`. This module adds labels, tax
@@ -26,7 +26,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.people_search import Answered, Counts, PeopleSearch, ReportQuery, Sales, Standing
 
 _BASIS_POINTS: Final = 10_000
-CATEGORY_PARAM: Final = QueryParam(
+TICKET_TYPE_PARAM: Final = QueryParam(
     "category",
     "Count only the answers of people with one of these comma-separated tickets or add-ons.",
     {"type": "string"},
@@ -57,7 +57,7 @@ class TicketSales(People):
     """The sales of a ticket or add-on. `returned` were cancelled. Those with a seat cost `amount_minor` in
     total, in minor units, including `tax_minor` of tax."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     label: str
     returned: int
     amount_minor: int
@@ -108,7 +108,7 @@ class Report(msgspec.Struct):
     event: str
     complete: bool
     currency: str
-    category: str | None
+    ticket_type: str | None = msgspec.field(name="category")
     tickets: list[TicketSales]
     days: list[DaySales]
     questions: list[QuestionTotals]
@@ -129,7 +129,7 @@ class ReportOperations:
         ORGANIZER,
         "Diets, T-shirt sizes and all other answers, and tickets and money by ticket and by day.",
         scope=Scope.READ,
-        query=(CATEGORY_PARAM,),
+        query=(TICKET_TYPE_PARAM,),
         returns="The counts",
         problems=("unknown_event",),
     )
@@ -137,17 +137,17 @@ class ReportOperations:
         return await self.build_report(event, query, request.language)
 
     async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
-        """Return the report of an event. Raises `Problem` for an unknown category."""
+        """Return the report of an event. Raises `Problem` for an unknown ticket type."""
         ticket_type_filter = query.get("category", "")
-        ticket_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
+        ticket_type_keys = [ticket_type.key for ticket_type in event.spec.ticket_types]
         if "category" in query and not set(ticket_type_filter.split(",")).issubset(ticket_type_keys):
             raise invalid_query("category", "wrong_value", expected=", ".join(ticket_type_keys))
         counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, ticket_type_filter))
         return Report(
             event=event.id,
             complete=counts.complete,
-            currency=event.spec.categories[0].currency,
-            category=ticket_type_filter or None,
+            currency=event.spec.ticket_types[0].currency,
+            ticket_type=ticket_type_filter or None,
             tickets=[
                 _sales_of(
                     event,
@@ -155,7 +155,7 @@ class ReportOperations:
                     counts.sales.get(ticket_type.key, Sales()),
                     ticket_type.title.best(language),
                 )
-                for ticket_type in event.spec.categories
+                for ticket_type in event.spec.ticket_types
             ],
             days=[
                 DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor, sales.sales_minor)
@@ -189,7 +189,7 @@ def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSa
     spec = event.spec
     fmt = Formatter(language, spec.planned_start_ms())
     lines: dict[tuple[str, str], TicketSales] = {}
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         row_labels = addon_row_labels(spec, ticket_type, fmt)
         sales_by_row = {row: Sales() for row in row_labels or [""]} | counts.row_sales.get(
             ticket_type.key, {}
@@ -204,7 +204,7 @@ def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSa
 
 def _earliest_step(spec: EventSpec, step: TicketType) -> str:
     """Return the key of the first price step, even if buyers need a code for it."""
-    for _ in spec.categories:  # bounds a cycle
+    for _ in spec.ticket_types:  # bounds a cycle
         step = spec.ticket_type(step.after or "") or step
     return step.key
 
@@ -272,7 +272,7 @@ def _unanswered(
     # with a filter, which sales ignore, and for registrations or add-ons, which could count twice.
     if question.asked_with:
         admission_types = {
-            ticket_type.key for ticket_type in event.spec.categories if ticket_type.is_for_people
+            ticket_type.key for ticket_type in event.spec.ticket_types if ticket_type.is_for_people
         }
         if (
             ticket_type_filter

@@ -1,8 +1,5 @@
 """Builds the rows of lists, exports and printouts: registrations or tickets, with decrypted personal data and
 the organizer's notes.
-
-In API names, `seat` means a ticket, `ticket` its signed QR code, `category` its type and `spot` its reserved
-seat.
 """
 
 from __future__ import annotations
@@ -20,6 +17,7 @@ from veltrix.domain.slots.timetable import find_slot
 from veltrix.features.registrations.metadata import exported_metadata
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import PersonalData
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.records.notes import NoteStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
@@ -37,7 +35,8 @@ from veltrix.ports.vault import Vault
 RegistrationBatches = AsyncIterator[list[Registration]]
 
 
-class SeatRow(msgspec.Struct):
+@published_as("SeatRow")
+class ExportedTicket(msgspec.Struct):
     """One seat in an export by seat. `name` and `email` are the attendee's, or else the contact's. `answers`
     has those of the registration and of the seat. `days` is only there if the event has days."""
 
@@ -45,11 +44,11 @@ class SeatRow(msgspec.Struct):
     arrival: str
     registration_status: str
     number: int
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     status: str
     amount_minor: int
     currency: str
-    ticket: str | None
+    ticket_code: str | None = msgspec.field(name="ticket")
     checked_in_at: str | None
     name: str | None
     email: str | None
@@ -64,11 +63,11 @@ class SeatRow(msgspec.Struct):
     days: dict[str, str] | UnsetType = UNSET
     slot: str | UnsetType = UNSET
     slot_starts_at: str | UnsetType = UNSET
-    spot: str | UnsetType = UNSET
+    seat: str | UnsetType = msgspec.field(default=UNSET, name="spot")
 
     @property
     def kind(self) -> str:
-        return ticket_kind_key(self.category, self.slot)
+        return ticket_kind_key(self.ticket_type, self.slot)
 
 
 def days_attended(spec: EventSpec, ticket: Ticket) -> dict[str, str]:
@@ -101,13 +100,13 @@ class RegistrationRows:
             # The empty mapping leaves out the names of previous holders who paid.
             add_payments(row, add_organizer_balance(row, cached_event.event, registration), {})
             if registration.status not in ACTIVE:
-                for ticket in row.seats:
+                for ticket in row.items:
                     ticket.status = "cancelled"
         return rows
 
     async def build_pages(
         self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
-    ) -> AsyncIterator[Sequence[RegistrationOut | SeatRow]]:
+    ) -> AsyncIterator[Sequence[RegistrationOut | ExportedTicket]]:
         """Yield pages of rows: one row per ticket if `by` is "seat", otherwise one per registration."""
         spec = cached_event.event.spec
         async for page in pages:
@@ -122,27 +121,27 @@ class RegistrationRows:
 
     def ticket_rows(
         self, spec: EventSpec, registration: Registration, row: RegistrationOut, decrypted: PersonalData
-    ) -> list[SeatRow]:
+    ) -> list[ExportedTicket]:
         contact = row.contact or None
         rows = []
-        for ticket_out in row.seats:
+        for ticket_out in row.items:
             ticket = registration.item(ticket_out.number)
             attendee = ticket_out.attendee or None
             ticket_code = None
             if ticket.active and ticket.admits and registration.status is RegistrationStatus.CONFIRMED:
                 # `holder` is a version counter, so a ticket transfer invalidates the earlier code.
-                ticket_code = self._signer.ticket(registration.event, ticket.number, ticket.holder)
+                ticket_code = self._signer.ticket_code(registration.event, ticket.number, ticket.holder)
             has_own_holder = (
-                ticket_out.number in decrypted.seats
+                ticket_out.number in decrypted.tickets
             )  # a guest's or transferred ticket, not the contact's
             holder = attendee if has_own_holder else attendee or contact
             rows.append(
-                SeatRow(
+                ExportedTicket(
                     row.id,
                     row.arrival,
                     row.status,
                     ticket_out.number,
-                    ticket_out.category,
+                    ticket_out.ticket_type,
                     ticket_out.status,
                     ticket_out.price.amount_minor,
                     ticket_out.price.currency,
@@ -163,7 +162,7 @@ class RegistrationRows:
                     format_timestamp(slot.planned_start_ms)
                     if (slot := find_slot(spec, ticket.slot))
                     else UNSET,
-                    ticket_out.spot,
+                    ticket_out.seat,
                 )
             )
         return rows

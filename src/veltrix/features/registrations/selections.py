@@ -197,7 +197,7 @@ def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
 def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
     """Return the conditions of a selection that need no personal data. Raises `Problem` for an invalid
     parameter."""
-    ticket_types = event.spec.categories
+    ticket_types = event.spec.ticket_types
     allowed = {
         "category": [ticket_type.key for ticket_type in ticket_types],
         "addon": [ticket_type.key for ticket_type in ticket_types if ticket_type.addon_to is not None],
@@ -211,7 +211,7 @@ def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
         event.id,
         _parse_enum_list(parameters, "status", VISIBLE_STATUSES),
         payments=_parse_enum_list(parameters, "payment", tuple(PaymentState)),
-        category=parameters.get("category"),
+        ticket_type=parameters.get("category"),
         addon=parameters.get("addon"),
         checked_in=parameters["checked_in"] == "true" if "checked_in" in parameters else None,
     )

@@ -32,7 +32,7 @@ class TicketTotals(msgspec.Struct):
     """Tickets or add-ons of a category: with a seat, on the waitlist, and checked in. `registrations`: the
     number of active registrations that have one."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     taken: int
     waiting: int
     checked_in: int
@@ -85,7 +85,7 @@ class SuspiciousOrders(msgspec.Struct):
     id: str
     reason: str
     orders: int
-    seats: int
+    ticket_count: int = msgspec.field(name="seats")
 
 
 class DrawTotals(msgspec.Struct):
@@ -110,7 +110,7 @@ class EventSummary(msgspec.Struct):
     returned_mails: int
     registered_twice: int  # probable duplicates
     suspicious_orders: int  # unpaid orders from a network or mailbox that has many
-    suspicious_seats: int
+    suspicious_tickets: int = msgspec.field(name="suspicious_seats")
     suspicious_groups: list[SuspiciousOrders]
     turned_away: int  # orders refused because their network or mailbox had too many unpaid tickets
     has_invitations: bool = False
@@ -148,7 +148,7 @@ class SummaryOperations:
         orders = await self._orders.of_event(event.id)
         counts, totals = orders.totals, await self._people.suspicious(event, orders)
         tags = await self._people.tags(event, orders)
-        ticket_types = event.spec.categories
+        ticket_types = event.spec.ticket_types
         tickets = [
             TicketTotals(
                 ticket_type.key, *(counts[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
@@ -182,7 +182,7 @@ class SummaryOperations:
             for hour, count in counts["hours"].items()
         ]
         groups = [
-            SuspiciousOrders(group.id, group.reason, len(group.registrations), group.seats)
+            SuspiciousOrders(group.id, group.reason, len(group.registrations), group.ticket_count)
             for group in totals.suspicious
         ]
         bounced = await self._people.bounces.bounced_registrations(event.id)
@@ -191,7 +191,7 @@ class SummaryOperations:
         summary = EventSummary(
             event.id, totals.complete and tags is not None, counts["registrations"], tickets, payments, hours,
             tags or {}, len(bounced), await orders.duplicates(),
-            sum(group.orders for group in groups), sum(group.seats for group in groups),
+            sum(group.orders for group in groups), sum(group.ticket_count for group in groups),
             groups[: _SUSPICIOUS_GROUPS_SHOWN],
             counters.turned_away(self._clock.now_ms()),
         )  # fmt: skip

@@ -39,7 +39,7 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
     ticket_threshold = paid_capacity(spec) * limits.SUSPICIOUS_PERCENT / 100
     groups = []
     for group_orders in by_mailbox.values():
-        if _reaches_threshold(group_orders, min(ticket_threshold, limits.SUSPICIOUS_MAILBOX_SEATS)):
+        if _reaches_threshold(group_orders, min(ticket_threshold, limits.SUSPICIOUS_MAILBOX_TICKETS)):
             groups.append(_build_group("mailbox", group_orders))
             continue
         for registration in group_orders:
@@ -48,7 +48,7 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
     for network, group_orders in by_network.items():
         if _reaches_threshold(group_orders, ticket_threshold) and len(group_orders) > len(verified[network]):
             groups.append(_build_group("network", group_orders))
-    return sorted(groups, key=lambda group: -group.seats)
+    return sorted(groups, key=lambda group: -group.ticket_count)
 
 
 def _ticket_count(orders: list[Registration]) -> int:
@@ -56,7 +56,7 @@ def _ticket_count(orders: list[Registration]) -> int:
 
 
 def _reaches_threshold(orders: list[Registration], min_tickets: float) -> bool:
-    min_tickets = max(min_tickets, limits.SUSPICIOUS_SEATS_MIN)
+    min_tickets = max(min_tickets, limits.SUSPICIOUS_TICKETS_MIN)
     return len(orders) >= limits.SUSPICIOUS_ORDERS and _ticket_count(orders) >= min_tickets
 
 

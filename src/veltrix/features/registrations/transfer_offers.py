@@ -10,7 +10,6 @@ the "holder versions", `registration.holder` and `ticket.holder`.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
 from typing import Any, Final
@@ -27,8 +26,10 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.passes import is_gift_pass, valid_until_ms
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations, TransferBody
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.holder_versions import following_holder
@@ -60,7 +61,7 @@ _HOUR_MS: Final = 3_600_000
 class OfferBody(msgspec.Struct, forbid_unknown_fields=True):
     """Offer a ticket to somebody. `seat` is the ticket's number."""
 
-    seat: TicketNumber
+    ticket_number: TicketNumber = msgspec.field(name="seat")
 
 
 class OfferMade(msgspec.Struct):
@@ -71,10 +72,11 @@ class OfferMade(msgspec.Struct):
     expires_at: str
 
 
-class OfferedSeat(msgspec.Struct):
+@published_as("OfferedSeat")
+class OfferedTicket(msgspec.Struct):
     """A ticket or add-on that is part of the offer."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     title: str
     price: Price
 
@@ -93,7 +95,7 @@ class OfferOut(msgspec.Struct):
 
     event: EventOut
     giver: str | None
-    seats: list[OfferedSeat]
+    tickets: list[OfferedTicket] = msgspec.field(name="seats")
     expires_at: str
 
 
@@ -132,14 +134,14 @@ class TransferOfferOperations:
         returns="The offer",
         problems=(
             *REGISTRATION_CHANGE_ERRORS,
-            Refusal.UNKNOWN_SEAT,
-            Refusal.SEAT_CHECKED_IN,
+            Refusal.UNKNOWN_TICKET,
+            Refusal.TICKET_CHECKED_IN,
             Refusal.ORGANIZER_MUST_CHANGE,
             "upgrade_in_progress",
         ),
     )
     async def create(self, body: OfferBody, access: RegistrationAccess) -> Created[OfferMade]:
-        offer = await self.build_offer(access, body.seat)
+        offer = await self.build_offer(access, body.ticket_number)
         return created_response(offer, f"/v1/offers/{offer.offer}")
 
     def valid_days(self, access: RegistrationAccess) -> int:
@@ -155,12 +157,12 @@ class TransferOfferOperations:
         if access.link is not None and not may_transfer(access.cached_event.event.spec, registration, number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         ticket = transferable_ticket(registration, number)
-        if access.seat not in (None, number):  # the caller's link is for another single ticket
-            raise Problem(Refusal.UNKNOWN_SEAT.value)
+        if access.ticket_number not in (None, number):  # the caller's link is for another single ticket
+            raise Problem(Refusal.UNKNOWN_TICKET.value)
         # The expiry is in hours since the epoch, rounded up.
         expires_h = self._clock.now_ms() // _HOUR_MS + self.valid_days(access) * 24 + 1
         # The link to the whole registration belongs to the contact, the person who registered.
-        by_contact = access.link is not None and access.seat is None
+        by_contact = access.link is not None and access.ticket_number is None
         token = self._links.signer.offer(
             registration.id, number, (registration.holder, ticket.holder), expires_h, by_contact=by_contact
         )
@@ -197,10 +199,10 @@ class TransferOfferOperations:
             "offer_over",
             Refusal.EVENT_CANCELLED,
             Refusal.NOT_ACTIVE,
-            Refusal.UNKNOWN_SEAT,
-            Refusal.SEAT_CHECKED_IN,
+            Refusal.UNKNOWN_TICKET,
+            Refusal.TICKET_CHECKED_IN,
             Refusal.ALREADY_REGISTERED,
-            Refusal.SEATS_PER_PERSON,
+            Refusal.TICKETS_PER_PERSON,
             Refusal.ORGANIZER_MUST_CHANGE,
         ),
     )
@@ -211,14 +213,14 @@ class TransferOfferOperations:
             access, ticket = await self.resolve_offer(offer)
         except Problem:
             access, ticket = await self._resolve_for_retry(request)
-        body.seat = ticket.number
+        body.ticket_number = ticket.number
         response: JsonResponse[Any] = await self._registrations.transfer_to(request, access, body)
         if response.status != HTTPStatus.OK:
             return response
         changed = msgspec.json.decode(response.body, type=Changed)
         is_split_off = any(
             ticket_out.number == ticket.number and ticket_out.passed_on
-            for ticket_out in changed.registration.seats
+            for ticket_out in changed.registration.items
         )
         link = await self.new_holder_link(access.registration, ticket, split=is_split_off)
         accepted = Accepted(link, self._links.page(link), changed.decision, changed.idempotency_key)
@@ -242,17 +244,21 @@ class TransferOfferOperations:
         registration = access.registration
         spec = access.cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
-        # `box` is the encrypted data of a ticket's own holder. Without it, the contact holds the ticket.
-        offered_by_contact = ticket.box is None or access.as_contact
-        giver = decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
+        # Without it, the contact holds the ticket.
+        offered_by_contact = ticket.payload is None or access.as_contact
+        giver = decrypted.person if offered_by_contact else decrypted.tickets[ticket.number]
         offered_tickets = []
         for candidate in registration.with_addons(ticket.number):
             if candidate.active:
-                ticket_type = spec.ticket_type(candidate.category)
+                ticket_type = spec.ticket_type(candidate.ticket_type)
                 slot = find_slot(spec, candidate.slot)
-                title = ticket_title(spec, ticket_type, slot, language) if ticket_type else candidate.category
+                title = (
+                    ticket_title(spec, ticket_type, slot, language) if ticket_type else candidate.ticket_type
+                )
                 offered_tickets.append(
-                    OfferedSeat(candidate.category, title, Price(candidate.price_minor, candidate.currency))
+                    OfferedTicket(
+                        candidate.ticket_type, title, Price(candidate.price_minor, candidate.currency)
+                    )
                 )
         offer = self._links.signer.read_offer(token)
         assert offer is not None, "resolve_offer accepted the token"
@@ -286,7 +292,7 @@ class TransferOfferOperations:
         if offer is None or self._clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
         registration = await self._reads.registration(offer.registration)
-        ticket = None if registration is None else registration.find_item(offer.seat)
+        ticket = None if registration is None else registration.find_item(offer.ticket_number)
         if registration is None or ticket is None:
             raise Problem("offer_over")
         if allow_accepted and ticket.active:  # not split off: the ticket stayed and has its next holder
@@ -314,7 +320,7 @@ def transferable_ticket(registration: Registration, number: int) -> Ticket:
         (ticket for ticket in registration.tickets_and_donations() if ticket.number == number), None
     )
     if ticket is None:
-        raise Problem(Refusal.UNKNOWN_SEAT.value)
+        raise Problem(Refusal.UNKNOWN_TICKET.value)
     if ticket.checked_in_ms is not None:
-        raise Problem(Refusal.SEAT_CHECKED_IN.value)
+        raise Problem(Refusal.TICKET_CHECKED_IN.value)
     return ticket

@@ -8,7 +8,6 @@ each price is lowered only once.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -29,6 +28,7 @@ from veltrix.domain.slots.schedule import attends_day, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import remainder_refund_minor, statement_of, with_changed_tickets
 from veltrix.domain.validation.event import Fault
+from veltrix.domain.values import replace
 from veltrix.features.bulk.actions import OnlineRefundProblems
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.events.plausibility import is_skipped_time
@@ -316,7 +316,7 @@ def _needs_cancellation_job(spec: EventSpec, day: str) -> bool:
     """
     return (
         any(row.day == day for row in spec.slot_rows)
-        or any(day in (ticket_type.valid_days or ()) for ticket_type in spec.categories)
+        or any(day in (ticket_type.valid_days or ()) for ticket_type in spec.ticket_types)
         or any(pool.key == day for pool in spec.pools)
     )
 

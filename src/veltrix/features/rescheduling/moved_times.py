@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, TicketType
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.rescheduling import sale_windows
 from veltrix.domain.slots.timetable import item_start
+from veltrix.domain.values import replace
 from veltrix.features.messaging.message_schemas import HOUR_MS, Message
 from veltrix.features.rescheduling.schemas import MovedTime
 from veltrix.foundation.schemas.registration_responses import format_timestamp

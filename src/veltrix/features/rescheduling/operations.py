@@ -11,7 +11,6 @@ If the change is refused or never submitted, the job eventually gives up.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -41,6 +40,7 @@ from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.statement import granted_refund_minor
 from veltrix.domain.validation.event import Fault, check_entered_draw, check_period, check_spec, is_time_zone
+from veltrix.domain.values import replace
 from veltrix.features.events.operations import edited_occurrence, has_ended_finally
 from veltrix.features.events.plausibility import is_skipped_time
 from veltrix.features.messaging.message_sending import MessageSender

@@ -11,7 +11,6 @@ When a whole day is cancelled, the job also cancels tickets that are valid on no
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -28,6 +27,7 @@ from veltrix.domain.rules.events import finished_refusal
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots, overlapping_slots, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import PersonalData
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.commands.event_cache import EventCache
@@ -140,7 +140,7 @@ class SlotOperations:
             for registration, personal_data in zip(with_slots, people, strict=True)
             for booking in _bookings(event, registration, personal_data, with_ended=with_ended)
             if booking.slot.startswith(prefix)
-            and (position := registration.arrival * _CURSOR_BASE + booking.seat) > cursor
+            and (position := registration.arrival * _CURSOR_BASE + booking.ticket_number) > cursor
         }
         page = sorted(by_position)[:limit]
         next_position = registrations[limit].arrival * _CURSOR_BASE if len(registrations) > limit else None
@@ -317,4 +317,4 @@ def _paid_minor(registration: Registration, tickets: Iterable[Ticket]) -> int:
     """Return how much has been paid towards the prices of these tickets, in minor units."""
     numbers = {ticket.number for ticket in tickets}
     funds = registration.account.funds if registration.account else ()
-    return sum(part.amount_minor for part in funds if part.pot is Pot.PRICE and part.seat in numbers)
+    return sum(part.amount_minor for part in funds if part.pot is Pot.PRICE and part.ticket_number in numbers)

@@ -62,7 +62,7 @@ class DateFollower:
             )
             if view.event.status is not EventStatus.ENDED:
                 return
-        elif series.card and (sale := await self._queries.event(series.card)):
+        elif series.pass_event and (sale := await self._queries.event(series.pass_event)):
             await sales.raise_to(sale.event, new_date_ms=_planned_ms(view.event))
         await self._pass_sync.sync_if_changed(record)
 
@@ -91,8 +91,8 @@ def _was_awaited(date: Event, change: _Change) -> bool:
 
 def _change_of(numbered: NumberedFact) -> _Change | None:
     fact = numbered.fact
-    if fact.registration and fact.registration.card and fact.registration.card.until_ms:
-        return _Change(fact.event, valid_until_ms=fact.registration.card.until_ms)
+    if fact.registration and fact.registration.pass_state and fact.registration.pass_state.until_ms:
+        return _Change(fact.event, valid_until_ms=fact.registration.pass_state.until_ms)
     event = fact.event_after
     if event is None or event.spec.series is None:
         return None
@@ -102,7 +102,7 @@ def _change_of(numbered: NumberedFact) -> _Change | None:
 def _change_of_sale(numbered: NumberedFact, sale: Event) -> _Change:
     spec, kind = sale.spec, numbered.fact.kind
     ends_ms = spec.planned_end_ms()
-    months = max(ticket_type.card.months for ticket_type in spec.categories if ticket_type.card)
+    months = max(ticket_type.pass_terms.months for ticket_type in spec.ticket_types if ticket_type.pass_terms)
     change = _Change(
         sale.id,
         open_version=sale.version if sale.status is EventStatus.OPEN else 0,

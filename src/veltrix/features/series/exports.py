@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import replace
 from typing import Any, Final
 
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.values import replace
 from veltrix.features.registrations.exports import RegistrationExports
 from veltrix.features.registrations.readable_rows import ReadableRows
 from veltrix.features.series.records import SeriesStore
@@ -101,8 +101,8 @@ class SeriesExportOperations:
 
 def _merge_specs(specs: Sequence[EventSpec]) -> EventSpec:
     """Return a spec with the ticket types and questions of all occurrences. The latest wording wins."""
-    ticket_types = {ticket_type.key: ticket_type for spec in specs for ticket_type in spec.categories}
+    ticket_types = {ticket_type.key: ticket_type for spec in specs for ticket_type in spec.ticket_types}
     questions = {question.key: question for spec in specs for question in spec.form.questions}
     last = specs[-1]
     form = replace(last.form, questions=tuple(questions.values()))
-    return replace(last, categories=tuple(ticket_types.values()), form=form)
+    return replace(last, ticket_types=tuple(ticket_types.values()), form=form)

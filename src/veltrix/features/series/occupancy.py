@@ -1,6 +1,6 @@
 """Counts the seats of one occurrence of a series, and detects occurrences with too few bookings.
 
-Seats are counted in pools, which are capacities that ticket types (`categories`) share.
+Seats are counted in pools, which are capacities that ticket types share.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def occupancy_of(view: EventView) -> Occupancy:
 
     A pool that only caps a subset of another pool's seats, such as student tickets, is not counted again.
     """
-    ticket_types = [ticket_type for ticket_type in view.event.spec.categories if ticket_type.is_for_people]
+    ticket_types = [ticket_type for ticket_type in view.event.spec.ticket_types if ticket_type.is_for_people]
     pool_keys = set(counted_pools([ticket_type.pools for ticket_type in ticket_types]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
     capacity, taken, free = (sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields)
@@ -48,14 +48,14 @@ def _cap_by_entry_slots(view: EventView, ticket_types: Sequence[TicketType], fre
 def _entry_slots(view: EventView, ticket_types: Iterable[TicketType]) -> list[Slot] | None:
     """Return the entry time slots of these ticket types, or None if one of the types needs no slot."""
     keys = {ticket_type.key for ticket_type in ticket_types}
-    if keys.difference(*(row.categories for row in view.event.spec.slot_rows)):
+    if keys.difference(*(row.ticket_types for row in view.event.spec.slot_rows)):
         return None
-    return [slot for slot in event_slots(view.event.spec) if keys.intersection(slot.row.categories)]
+    return [slot for slot in event_slots(view.event.spec) if keys.intersection(slot.row.ticket_types)]
 
 
 def exclusive_occupancy(view: EventView) -> Occupancy | None:
     """Count slots instead of seats. Return None unless every admission ticket needs an exclusive slot."""
-    ticket_types = (ticket_type for ticket_type in view.event.spec.categories if ticket_type.is_for_people)
+    ticket_types = (ticket_type for ticket_type in view.event.spec.ticket_types if ticket_type.is_for_people)
     slots = _entry_slots(view, ticket_types)
     if not slots or not all(slot.row.exclusive for slot in slots):
         return None

@@ -193,7 +193,7 @@ class OccurrenceGenerator:
         needs_job = bool(pending) or prune
         # If a job may be needed, here or for the passes, first make the series due again soon, in case this
         # process dies before it has started the job.
-        needs_lease = needs_job or bool(series.card)
+        needs_lease = needs_job or bool(series.pass_event)
         lease_end_ms = now_ms + round(limits.WORK_LEASE_S * 1000)
         saved = await self._store.records.change(
             record, series, due_ms=lease_end_ms if needs_lease else due_ms

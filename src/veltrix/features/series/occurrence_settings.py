@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import fields, replace
 from datetime import timedelta
 from typing import Any, Final
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between
 from veltrix.domain.slots.spanning import extended_to_first_slot, extended_to_last_slot
+from veltrix.domain.values import fields_of, replace
 from veltrix.features.events.copies import body_of_spec, moved_copy, spec_of_body
 from veltrix.features.series.records import Occurrence, Series
 from veltrix.formats.encoding.encryption import KeyedHashes
@@ -25,7 +25,7 @@ _PER_OCCURRENCE_FIELDS: Final = (
     "series",
     "full_refund",
     "archived",
-    "codes_by_category",
+    "codes_by_ticket_type",
     "metadata",
     "postponed_ms",
     "abandoned",
@@ -113,8 +113,12 @@ def _planned_and_current(
 
 
 def _differences(first: EventSpec, second: EventSpec) -> list[str]:
-    names = (field.name for field in fields(EventSpec) if field.name not in _PER_OCCURRENCE_FIELDS)
-    return [_API_NAMES.get(name, name) for name in names if getattr(first, name) != getattr(second, name)]
+    return [
+        _API_NAMES.get(field.name, field.stored_name)
+        for field in fields_of(EventSpec)
+        if field.name not in _PER_OCCURRENCE_FIELDS
+        and getattr(first, field.name) != getattr(second, field.name)
+    ]
 
 
 class SeriesMove:

@@ -296,10 +296,9 @@ class SeriesOperations:
     )
     async def delete(self, organizer: str, series_id: str) -> None:
         series = (await self._store.find(organizer, series_id)).value
-        # `card` is the id of the separate event that sells the series' multi-visit passes.
-        await self._close_pass_sale(series.card)
+        await self._close_pass_sale(series.pass_event)
         if self._members is not None:
-            event_ids = [*(occurrence.event for occurrence in series.dates), series.card]
+            event_ids = [*(occurrence.event for occurrence in series.dates), series.pass_event]
             await self._members.grant_occurrence_access(
                 organizer, series_id, [event_id for event_id in event_ids if event_id]
             )

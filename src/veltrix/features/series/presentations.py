@@ -50,5 +50,5 @@ class SeriesPresentationOperations:
     )
     async def save(self, organizer: str, series_id: str, body: PresentationIn) -> PresentationOut:
         series = await self._store.find(organizer, series_id)
-        categories = [category["key"] for category in series.value.template["categories"]]
-        return await self._presentations.replace(organizer, series.id, body, categories)
+        ticket_types = [ticket_type["key"] for ticket_type in series.value.template["categories"]]
+        return await self._presentations.replace(organizer, series.id, body, ticket_types)

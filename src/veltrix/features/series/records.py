@@ -11,7 +11,6 @@ Times are local ISO strings such as "2031-03-18T19:00", which sort chronological
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from datetime import datetime, timedelta
 from hashlib import blake2b
 from typing import Annotated, Any, Final
@@ -25,6 +24,7 @@ from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.events.local_times import instant_ms, local_time
 from veltrix.domain.events.times import EventTime, UnknownTime
 from veltrix.domain.identifiers import SERIES, is_id
+from veltrix.domain.values import replace
 from veltrix.features.series.pass_records import PassSaleStore
 from veltrix.features.series.slugs import SeriesSlugs
 from veltrix.formats.encoding.change_webhooks import ChangeKind
@@ -109,7 +109,7 @@ class PassSaleSettings(msgspec.Struct):
     locked: list[str] = []
     """The keys of the ticket types that require an access code."""
     codes: dict[str, list[dict[str, Any]]] = {}
-    """The `access_codes` and `code_batches`, each with the ticket types it unlocks as `categories`."""
+    """The `access_codes` and `code_batches`, each with the ticket types it unlocks."""
 
 
 class Series(msgspec.Struct):
@@ -131,13 +131,13 @@ class Series(msgspec.Struct):
     warn: Warn | None = None
     warned: list[int] = []
     """The numbers of the occurrences whose low-occupancy warning was sent."""
-    card: str = ""
+    pass_event: str = msgspec.field(default="", name="card")
     """The id of the event that sells multi-visit passes; empty if there is none."""
     only_together: bool = False
     """Whether the series is a course, which the public can book only as a whole."""
-    card_model: PassSaleSettings | None = None
+    pass_settings: PassSaleSettings | None = msgspec.field(default=None, name="card_model")
     """The settings with which the event that sells passes was last synced."""
-    card_changes: int = 0
+    pass_sync_count: int = msgspec.field(default=0, name="card_changes")
     """How often the event that sells passes has been synced."""
     unannounced: list[tuple[ChangeKind, str]] = []
     """The changes whose webhooks are not queued yet, each with a deduplication key."""
@@ -164,7 +164,7 @@ class Series(msgspec.Struct):
     @property
     def events(self) -> list[str]:
         """The ids of the occurrences' events, and of the event that sells passes."""
-        return [event for event in (*(date.event for date in self.dates), self.card) if event]
+        return [event for event in (*(date.event for date in self.dates), self.pass_event) if event]
 
     def ticket_name(self, key: str) -> Text | None:
         """Return a ticket type's title, or None if the type is unknown, or is the only one and needs no

@@ -8,7 +8,6 @@ lists all occurrences.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated, Any, Final
 
@@ -17,6 +16,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
+from veltrix.domain.values import replace
 from veltrix.features.series.occupancy import exclusive_occupancy, is_underbooked, occupancy_of
 from veltrix.features.series.occurrence_generator import active_occurrences, template_title
 from veltrix.features.series.records import Occurrence, Series, Warn, spec_fingerprint
@@ -268,5 +268,5 @@ def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
     if occurrence.fingerprint in ("", spec_fingerprint(spec)):
         return False
     return occurrence.fingerprint != spec_fingerprint(
-        replace(spec, codes_by_category=False)
+        replace(spec, codes_by_ticket_type=False)
     )  # a repair is no edit

@@ -159,7 +159,7 @@ class UpdateRecipients:
                 )
             )
         for ticket in registration.guests():
-            if (guest := decrypted.seats.get(ticket.number)) is not None:
+            if (guest := decrypted.tickets.get(ticket.number)) is not None:
                 link = page(signer.ticket_link(registration.id, ticket.number, ticket.holder))
                 people.append(
                     (
@@ -176,8 +176,7 @@ class UpdateRecipients:
         people = []
         for buyer in paying_previous_holders(booked.registration):
             if contact := await find_buyer(self._queries, booked.registration, buyer.order):
-                # `box` holds the previous holder's encrypted contact details.
-                (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
+                (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.payload])
                 link = self._links.page(buyer_link(self._links.signer, contact))
                 if person is not None:
                     people.append((person, booked._replace(link=link, transferred=True)))

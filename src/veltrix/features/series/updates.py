@@ -18,7 +18,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final, Literal, NamedTuple
@@ -34,6 +33,7 @@ from veltrix.domain.rescheduling import time_between
 from veltrix.domain.seats.hall import HallError
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.validation.event import check_spec
+from veltrix.domain.values import replace
 from veltrix.features.events.copies import body_of_spec, moved_body, spec_of_body
 from veltrix.features.rescheduling.schemas import RescheduleBody
 from veltrix.features.series.occurrence_generator import (
@@ -221,20 +221,24 @@ class SeriesUpdates:
         template = spec_of_body(series.template)
         corrected = {
             new.key
-            for new in source.spec.categories
+            for new in source.spec.ticket_types
             if new.key in source.vat.corrected
             and (old := template.ticket_type(new.key))
             and rates_of(old) != rates_of(new)
         }
-        sale = await self._queries.event(series.card) if series.card else None
+        sale = await self._queries.event(series.pass_event) if series.pass_event else None
         count = 0
         for view in filter(None, (*(item.view for item in affected), sale)) if corrected else ():
-            types = view.event.spec.categories
-            keys = {each.key for each in types if (each.card.ticket if each.card else each.key) in corrected}
+            types = view.event.spec.ticket_types
+            keys = {
+                each.key
+                for each in types
+                if (each.pass_terms.visit_ticket_type if each.pass_terms else each.key) in corrected
+            }
             async for order in all_registrations(self._queries, Filter(view.event.id, ACTIVE)):
                 # The invoice of a booking may be stored with another of its dates.
                 if (order.invoices or order.booking) and any(
-                    item.category in keys for item in order.priced_units()
+                    item.ticket_type in keys for item in order.priced_units()
                 ):
                     count += 1
         return count

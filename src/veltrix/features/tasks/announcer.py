@@ -147,5 +147,5 @@ def _formatter(news: News, language: str = "") -> Formatter:
 
 def _sale_line(sale: Sale, listing: TaskListing, fmt: Formatter) -> SaleLine:
     view = listing.views[sale.event]
-    paid = fmt.money(sale.paid_minor, view.event.spec.categories[0].currency) if sale.paid_minor else ""
+    paid = fmt.money(sale.paid_minor, view.event.spec.ticket_types[0].currency) if sale.paid_minor else ""
     return SaleLine(event_label(view.event.spec, fmt), sale.tickets, paid, *occupancy(view))

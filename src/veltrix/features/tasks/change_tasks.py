@@ -38,7 +38,7 @@ class ChangeTaskFinder:
                 yield Task(TaskKind.POSTPONED, event.id)
             if event.id in missed_counts:
                 yield Task(TaskKind.MISSED_MESSAGES, event.id, missed_counts[event.id])
-            if event.id in repaired and event.spec.codes_by_category:
+            if event.id in repaired and event.spec.codes_by_ticket_type:
                 yield Task(TaskKind.REPAIRED_CODES, event.id)
             elif has_inactive_batches(event.spec):
                 yield Task(TaskKind.INACTIVE_CODES, event.id)

@@ -98,7 +98,7 @@ class EventTaskFinder:
                 await self._overdue_transfers(event, orders),
                 await task_for(TaskKind.SHORTFALLS, Label.SHORTFALL, starts_ms),
                 await task_for(TaskKind.MIXED_MONEY, Label.MIXED_MONEY, starts_ms),
-                Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in unpaid.suspicious)),
+                Task(TaskKind.SUSPICIOUS, event.id, sum(group.ticket_count for group in unpaid.suspicious)),
             ]
         if event.status in UPCOMING and event.spec.form.file_keys:
             tasks.append(await self._missing_files(event))
@@ -126,7 +126,7 @@ class EventTaskFinder:
             asked = [
                 order
                 for order in page
-                if any(ticket.category in type_keys for ticket in order.places(with_ended=True))
+                if any(ticket.ticket_type in type_keys for ticket in order.places(with_ended=True))
             ]
             for order, data in zip(asked, await decrypt_registrations(self.ports.vault, asked), strict=True):
                 unanswered = unanswered_by_ticket(form, order, data)

@@ -222,7 +222,7 @@ class TaskKind(StrEnum):
     REPAIRED_VAT = "repaired_vat", TaskSpec("/reports", detail=_repaired_amounts)
     WRONG_INVOICES = "wrong_invoices", TaskSpec("/reissue-invoices", urgent=True, detail=_vat_difference)
     # Test mode is on.
-    PRACTICE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
+    TEST_MODE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
     # The provider's key is a test key: nobody pays, but the tickets are valid.
     TEST_ACCOUNT = "test_account", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
 

@@ -107,7 +107,7 @@ class NotificationState(msgspec.Struct):
 
 def occupancy(view: EventView) -> tuple[int, int]:
     """Return the taken seats and the capacity of the event's ticket pools, without add-ons."""
-    ticket_types = view.event.spec.categories
+    ticket_types = view.event.spec.ticket_types
     keys = set(
         counted_pools(ticket_type.pools for ticket_type in ticket_types if ticket_type.addon_to is None)
     )

@@ -197,7 +197,7 @@ class TaskOperations:
         return [
             FoundOrder(registration.id, registration.status, person.name, person.email)
             for registration, data in zip(registrations, decrypted, strict=True)
-            if (person := next(filter(None, (data.person, *data.seats.values())), None))
+            if (person := next(filter(None, (data.person, *data.tickets.values())), None))
         ]
 
     async def _matching_invitations(self, event: Event, text: str) -> list[FoundInvitation]:

@@ -244,7 +244,9 @@ class OrganizationTaskFinder:
             yield Task(TaskKind.NO_ACCOUNT)
             return
         if account.test:
-            yield Task(TaskKind.PRACTICE if account.provider == TEST_MODE_PROVIDER else TaskKind.TEST_ACCOUNT)
+            yield Task(
+                TaskKind.TEST_MODE if account.provider == TEST_MODE_PROVIDER else TaskKind.TEST_ACCOUNT
+            )
         for event in online:
             if refusal := refused_price(self.payments.accounts.traits(account), _payable_prices(event)):
                 values = account.provider, refusal.why, refusal.currency, str(refusal.limit_minor)
@@ -293,16 +295,16 @@ class OrganizationTaskFinder:
 
 
 def costs_money(event: Event) -> bool:
-    return any(ticket_type.may_cost for ticket_type in event.spec.categories)
+    return any(ticket_type.may_cost for ticket_type in event.spec.ticket_types)
 
 
 def _has_vat(event: Event) -> bool:
-    return any(ticket_type.tax_rates_bp for ticket_type in event.spec.categories if ticket_type.price_minor)
+    return any(ticket_type.tax_rates_bp for ticket_type in event.spec.ticket_types if ticket_type.price_minor)
 
 
 def _payable_prices(event: Event) -> Iterator[tuple[int, str]]:
     """Yield the prices that may be paid on their own. Add-ons count only if there is a free ticket."""
-    tickets = [ticket_type for ticket_type in event.spec.categories if ticket_type.addon_to is None]
-    for ticket_type in tickets if all(ticket.price_minor for ticket in tickets) else event.spec.categories:
+    tickets = [ticket_type for ticket_type in event.spec.ticket_types if ticket_type.addon_to is None]
+    for ticket_type in tickets if all(ticket.price_minor for ticket in tickets) else event.spec.ticket_types:
         if ticket_type.price_minor:
             yield ticket_type.minimum_minor or ticket_type.price_minor, ticket_type.currency

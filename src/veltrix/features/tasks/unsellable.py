@@ -19,7 +19,7 @@ def unsellable_seats(spec: EventSpec) -> int:
     hall = hall_of(spec)
     return sum(
         seats
-        - _ticket_limit(spec, [ticket_type for ticket_type in spec.categories if area in ticket_type.pools])
+        - _ticket_limit(spec, [ticket_type for ticket_type in spec.ticket_types if area in ticket_type.pools])
         for area, seats in (hall.capacities if hall else {}).items()
     )
 
@@ -34,10 +34,10 @@ def unsellable_slot_places(spec: EventSpec) -> int:
         return 0
     places = sum(slot.capacity for slot in event_slots(spec))
     limit = _ticket_limit(
-        spec, [ticket_type for ticket_type in spec.categories if ticket_type.key in timed_keys]
+        spec, [ticket_type for ticket_type in spec.ticket_types if ticket_type.key in timed_keys]
     )
     admission_types = [
-        ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None and ticket_type.pools
+        ticket_type for ticket_type in spec.ticket_types if ticket_type.addon_to is None and ticket_type.pools
     ]
     if all(ticket.valid_days == () and ticket.key not in timed_keys for ticket in admission_types):
         limit = min(limit, _ticket_limit(spec, admission_types))
@@ -50,7 +50,7 @@ def oversized_ticket_types(spec: EventSpec) -> int:
         0
         < max((slot.capacity for slot in event_slots(spec, ticket_type.key)), default=0)
         < ticket_type.admits
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.admits > 1 and ticket_type.after is None and not ticket_type.withdrawn
     )
 
@@ -59,9 +59,9 @@ def unbookable_rooms(spec: EventSpec) -> int:
     """Count the rows of private slots whose smallest group no order can reach."""
     count = 0
     for row in spec.slot_rows:
-        kinds = [kind for kind in spec.categories if kind.key in row.categories]
+        kinds = [kind for kind in spec.ticket_types if kind.key in row.ticket_types]
         if row.min_people > 1 and len(row.closed) < row.count:
-            most = min(row.capacity, spec.seats_per_registration, spec.seats_per_person or row.capacity)
+            most = min(row.capacity, spec.tickets_per_registration, spec.tickets_per_person or row.capacity)
             sizes = {0}
             for size in range(1, min(most, _ticket_limit(spec, kinds)) + 1):
                 if any(size - kind.admits in sizes for kind in kinds):
@@ -77,7 +77,7 @@ def ticket_types_without_entrance(spec: EventSpec) -> int:
     lists = spec.all_check_in_lists()
     return sum(
         not any(check_in_list.admits([ticket_type.key]) for check_in_list in lists)
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.is_for_people and ticket_type.valid_days != ()
         if not (ticket_type.hidden and ticket_type.withdrawn)  # deleted in the console
     )
@@ -93,7 +93,7 @@ def is_locked_by_expired_codes(spec: EventSpec, now_ms: int) -> bool:
         return False
     remaining = {
         ticket_type.key
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.is_for_people and not ticket_type.withdrawn and not is_over(ticket_type.window)
     }
     locked = locked_ticket_types(spec)

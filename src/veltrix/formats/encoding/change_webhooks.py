@@ -141,7 +141,7 @@ class ChangeData(msgspec.Struct, omit_defaults=True):
     reason: str | UnsetType = UNSET
     invitation: int | UnsetType = UNSET
     tasks: list[PublicTask] | UnsetType = UNSET
-    seat: int | UnsetType = UNSET
+    ticket_number: int | UnsetType = msgspec.field(default=UNSET, name="seat")
     decision: PublicDecision | UnsetType = UNSET
 
 
@@ -274,5 +274,5 @@ def _public_invoice(registration: Registration, invoice: Invoice, base_url: str)
 
 def _public_refund(registration: Registration, refund: Refund) -> PublicRefund:
     payments = list(dict.fromkeys(part.payment for part in refund.parts))
-    currency = registration.seats[0].currency
+    currency = registration.items[0].currency
     return PublicRefund(refund.id, refund.amount_minor, currency, refund.source.value, payments)

@@ -1,9 +1,9 @@
 """Encrypts personal data, and computes the keyed hashes that identify people without naming them.
 
-The log and the ledger are immutable, so each payload (`box`) has a random key of its own, and erasure
-destroys that key. A payload is AES-256-GCM: version byte, nonce, ciphertext with tag. The event, command, key
-id and form version are authenticated with it, so a moved payload does not decrypt. Keyed hashes are
-HMAC-SHA256 under a key of the event, with a prefix for each purpose: 128 bits in hex.
+The log and the ledger are immutable, so each payload has a random key of its own, and erasure destroys that
+key. A payload is AES-256-GCM: version byte, nonce, ciphertext with tag. The event, command, key id and form
+version are authenticated with it, so a moved payload does not decrypt. Keyed hashes are HMAC-SHA256 under a
+key of the event, with a prefix for each purpose: 128 bits in hex.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class Person(msgspec.Struct, omit_defaults=True):
     locale: str = "en"
     attendees: list[Attendee | None] = []
     answers: dict[str, Answer] = {}
-    seat_answers: list[dict[str, Answer] | None] = []
+    ticket_answers: list[dict[str, Answer] | None] = msgspec.field(default_factory=list, name="seat_answers")
     metadata: dict[str, str] = {}
     consents: list[Consent] = []
     quiet: bool = False
@@ -124,7 +124,7 @@ class PersonalData:
     person: Person | None
     """The registration's contact."""
     form_version: int
-    seats: dict[int, Person | None] = field(default_factory=dict)
+    tickets: dict[int, Person | None] = field(default_factory=dict)
     """The ticket holders whose data is encrypted separately, by ticket number."""
 
 

@@ -2,7 +2,7 @@
 
 They have ids, states, tickets, prices, the organizer's reference and a URL for the rest. Names can only be
 fetched with an API key, so that an erased person is gone everywhere. These types are part of the API: fields
-may be added, but none changes its meaning. The API calls a ticket a "seat", and its type a "category".
+may be added, but none changes its meaning.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from veltrix.domain.notices import fan_out
 from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
 from veltrix.domain.statement import recorded_amounts
 from veltrix.formats.encoding.id_ranges import IdRanges, id_suffix
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.formats.encoding.wire import FACT_VERSION, rfc3339
 
 MEDIA_TYPE: Final = "application/cloudevents+json"
@@ -48,7 +49,8 @@ class PublicCheckIns(msgspec.Struct):
     time: str
 
 
-class PublicSeat(msgspec.Struct):
+@published_as("PublicSeat")
+class PublicTicket(msgspec.Struct):
     """One seat: `active`, or `cancelled` on its own.
 
     An add-on names its ticket in `addon_to`; it can also be `held` until it is paid, or `waiting`. With
@@ -57,7 +59,7 @@ class PublicSeat(msgspec.Struct):
     """
 
     number: int
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     price: PublicPrice
     status: str
     checked_in_at: str | None
@@ -67,7 +69,7 @@ class PublicSeat(msgspec.Struct):
     # The key of the ticket's time slot.
     slot: str | UnsetType = UNSET
     # The reserved seat, such as "Stalls/A/3".
-    spot: str | UnsetType = UNSET
+    seat: str | UnsetType = msgspec.field(default=UNSET, name="spot")
     # For an additional member of a group ticket, the number of the group's first ticket.
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
@@ -101,7 +103,7 @@ class PublicRegistration(msgspec.Struct):
     # The order of arrival, as a position in the command log: "<log generation>.<offset>".
     arrival: str
     version: int
-    seats: list[PublicSeat]
+    items: list[PublicTicket] = msgspec.field(name="seats")
     # When the reserved tickets are released unless they are confirmed or paid.
     hold_deadline: str | None
     source: str
@@ -111,7 +113,7 @@ class PublicRegistration(msgspec.Struct):
     url: str
     payment: PublicPayment | UnsetType = UNSET
     booked_with: str | UnsetType = UNSET
-    practice: bool | UnsetType = UNSET
+    test_mode: bool | UnsetType = msgspec.field(default=UNSET, name="practice")
     entry: PublicEntry | UnsetType = UNSET
 
 
@@ -151,7 +153,7 @@ class FactData(msgspec.Struct, omit_defaults=True):
     decision: PublicDecision
     registration: PublicRegistration | UnsetType = UNSET
     event_after: PublicEvent | UnsetType = UNSET
-    seat: int | UnsetType = UNSET
+    ticket_number: int | UnsetType = msgspec.field(default=UNSET, name="seat")
     reason: str | UnsetType = UNSET
 
 
@@ -223,8 +225,8 @@ def public_fact(numbered: NumberedFact, base_url: str, id_ranges: IdRanges) -> C
         cloud_event.data.registration = public_registration(registration, base_url)
     if fact.event_after is not None:
         cloud_event.data.event_after = _public_event(fact.event_after, base_url)
-    if fact.seat is not None:
-        cloud_event.data.seat = fact.seat
+    if fact.ticket_number is not None:
+        cloud_event.data.ticket_number = fact.ticket_number
     if fact.reason:
         cloud_event.data.reason = str(fact.reason)
     return cloud_event
@@ -259,7 +261,7 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         registration.status.value,
         f"{generation}.{offset}",
         registration.version,
-        [_public_ticket(ticket, registration.seat_of(ticket)) for ticket in registration.seats],
+        [_public_ticket(ticket, registration.seat_of(ticket)) for ticket in registration.items],
         None if deadline_ms is None else rfc3339(deadline_ms),
         registration.source.value,
         registration.external_ref,
@@ -269,19 +271,19 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         UNSET
         if registration.payment is UNSET
         else PublicPayment(registration.payment.method, *recorded_amounts(registration)),
-        UNSET if registration.visit is UNSET else registration.visit.card,
+        UNSET if registration.visit is UNSET else registration.visit.pass_id,
         registration.is_test_mode or UNSET,
         UNSET if entry is UNSET else PublicEntry(entry_id(registration.id), entry.listed, entry.place),
     )
 
 
-def _public_ticket(ticket: Ticket, seat: str | None) -> PublicSeat:
+def _public_ticket(ticket: Ticket, seat: str | None) -> PublicTicket:
     status = "active" if ticket.active else "cancelled"
     if ticket.active and ticket.addon is not UNSET:
         status = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"}.get(ticket.addon.status, status)
-    return PublicSeat(
+    return PublicTicket(
         ticket.number,
-        ticket.category,
+        ticket.ticket_type,
         PublicPrice(ticket.price_minor, ticket.currency),
         status,
         None if ticket.checked_in_ms is None else rfc3339(ticket.checked_in_ms),

@@ -1,7 +1,7 @@
 """Finds a registration's missing form answers, and its uploaded and missing files.
 
-The questions that apply depend on the current tickets and on other answers. `Registration.seats` holds
-the tickets. A guest whose ticket has its own encrypted data (`box`) answers separately from the contact.
+The questions that apply depend on the current tickets and on other answers. A guest whose ticket has its own
+encrypted data answers separately from the contact.
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ from veltrix.formats.texts import texts
 class RequestedFile(NamedTuple):
     """A file that the form asks for. `answer` is empty while the file is missing.
 
-    `seat` is the ticket number, or None for a question about the whole registration. `guest_seat` is that
-    number if the attendee has their own link, and None if the contact answers.
+    `ticket_number` is None for a question about the whole registration. `guest_ticket_number` is that number
+    if the attendee has their own link, and None if the contact answers.
     """
 
     question: Question
     answer: str
     person: str
-    seat: int | None
-    guest_seat: int | None
+    ticket_number: int | None
+    guest_ticket_number: int | None
 
     @property
     def is_due(self) -> bool:
@@ -96,7 +96,9 @@ def requested_files(form: Form, registration: Registration, data: PersonalData) 
         for question in form.questions:
             answer = str(answers[question.key]) if file_name(answers.get(question.key)) else ""
             if question.kind is QuestionKind.FILE and (answer or question in asked):
-                yield RequestedFile(question, answer, name, number, number if number in data.seats else None)
+                yield RequestedFile(
+                    question, answer, name, number, number if number in data.tickets else None
+                )
 
 
 def missing_files_text(form: Form, registration: Registration, data: PersonalData, language: str) -> str:
@@ -139,11 +141,11 @@ def answer_sets(
     registration: Registration, data: PersonalData
 ) -> Iterator[tuple[int | None, str, Mapping[str, Answer]]]:
     """Yield (ticket number, name, answers) for each attendee, and (None, name, answers) for the contact."""
-    yield from ((number, guest.name, guest.answers) for number, guest in data.seats.items() if guest)
+    yield from ((number, guest.name, guest.answers) for number, guest in data.tickets.items() if guest)
     if (contact := data.person) is None:
         return
     yield None, contact.name, contact.answers
-    attendees, answers = dict(enumerate(contact.attendees)), dict(enumerate(contact.seat_answers))
-    for index, ticket in enumerate(registration.seats):
-        if ticket.box is None:
+    attendees, answers = dict(enumerate(contact.attendees)), dict(enumerate(contact.ticket_answers))
+    for index, ticket in enumerate(registration.items):
+        if ticket.payload is None:
             yield ticket.number, (attendees.get(index) or contact).name, answers.get(index) or {}

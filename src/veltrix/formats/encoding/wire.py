@@ -9,13 +9,12 @@ readable. The encoding is canonical, so that a replay can be compared byte by by
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from operator import attrgetter
-from typing import Any, Final, cast, get_type_hints
+from typing import Any, Final, get_type_hints
 
 import msgspec
 
@@ -39,10 +38,12 @@ from veltrix.domain.commands import (
     RestoreVat,
 )
 from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.events.settings import is_added_later
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
 from veltrix.domain.identifiers import COMMAND
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import fields_of
 
 COMMAND_VERSION: Final = 1
 FACT_VERSION: Final = 1
@@ -60,7 +61,7 @@ _EVENT_COLUMNS: Final = frozenset(
 )
 _EVENT_STATE: Final = [
     (field.name, get_type_hints(Event)[field.name], field.default)
-    for field in dataclasses.fields(Event)
+    for field in fields_of(Event)
     if field.name not in _EVENT_COLUMNS
 ]
 """The name, type and default of each field of an event that has no column in the ledger."""
@@ -96,7 +97,7 @@ class _CommandOut(msgspec.Struct):
     body: Command
     version: int | msgspec.UnsetType = msgspec.UNSET
     """The version of the registration that the request was based on."""
-    seat: int | msgspec.UnsetType = msgspec.UNSET
+    ticket_number: int | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="seat")
     """The ticket's number, if the sender's link covers only one ticket."""
 
 
@@ -118,7 +119,7 @@ class _FactData(msgspec.Struct, omit_defaults=True):
     event: str
     registration: Registration | None = None
     event_after: Event | None = None
-    seat: int | None = None
+    ticket_number: int | None = msgspec.field(default=None, name="seat")
     person: str | None = None
     previous: Registration | None = None
     reason: str | None = None
@@ -155,19 +156,19 @@ _head_decoder = msgspec.json.Decoder(_Head)
 
 
 def without_added_defaults(value: Any) -> Any:
-    """Convert a value for encoding, omitting the fields marked `ADDED_LATER` that have their default.
+    """Convert a value for encoding, omitting the fields marked `AddedLater` that have their default.
 
     A value that does not use such a field thus encodes to the same bytes as before the field was added.
     """
     if isinstance(value, tuple):
         return [without_added_defaults(item) for item in value]
-    if not dataclasses.is_dataclass(value):
+    if not (fields := fields_of(type(value))):
         return value
     return {
-        field.name: without_added_defaults(item)
-        for field in dataclasses.fields(value)
+        field.stored_name: without_added_defaults(item)
+        for field in fields
         if (item := getattr(value, field.name)) is not msgspec.UNSET
-        and not (field.metadata.get("added_later") and item == field.default)
+        and not (item == field.default and is_added_later(field))
     }
 
 
@@ -178,8 +179,8 @@ def _command_decoder(kind: str, command: type[Command]) -> msgspec.json.Decoder[
         for field in msgspec.structs.fields(_CommandOut)
         if field.required
     ]
-    fields += [("version", int | None, None), ("seat", int | None, None)]  # only present if set
-    return msgspec.json.Decoder(msgspec.defstruct(f"_{kind}", fields))
+    fields += [("version", int | None, None), ("ticket_number", int | None, None)]  # only present if set
+    return msgspec.json.Decoder(msgspec.defstruct(f"_{kind}", fields, rename={"ticket_number": "seat"}))
 
 
 _command_decoders = {kind: _command_decoder(kind, command) for kind, command in KINDS.items()}
@@ -187,11 +188,11 @@ _command_decoders = {kind: _command_decoder(kind, command) for kind, command in 
 
 def _integer_getter(command: type[Command]) -> Callable[[Any], Iterable[int | None]]:
     """A function that returns all whole numbers of a decoded command of this type."""
-    names = ["stamp_ms", "holder", "version", "seat"]
-    for field in dataclasses.fields(command):
-        if field.type in ("int", "int | None"):
+    names = ["stamp_ms", "holder", "version", "ticket_number"]
+    for field in msgspec.structs.fields(command):
+        if field.type in (int, int | None):
             names.append(f"body.{field.name}")
-        elif field.type == "EncryptedPayload":
+        elif field.type is EncryptedPayload:
             names.append(f"body.{field.name}.form_version")
     get_integers = attrgetter(*names)
     if command in _COMMANDS_WITH_SPEC:
@@ -206,60 +207,57 @@ def _integer_getter(command: type[Command]) -> Callable[[Any], Iterable[int | No
 def _with_nested_integers(numbers: tuple[int | None, ...], body: Register) -> tuple[int | None, ...]:
     """Adds the whole numbers in a registration's add-ons, guests and invoice, which most do not have."""
     if body.addons is not msgspec.UNSET:
-        numbers += tuple(addon.seat for addon in body.addons)
+        numbers += tuple(addon.ticket_number for addon in body.addons)
     if body.guests is not msgspec.UNSET:
-        numbers += tuple(guest.box.form_version for guest in body.guests if guest is not None)
+        numbers += tuple(guest.payload.form_version for guest in body.guests if guest is not None)
     if body.invoice is not msgspec.UNSET:
-        numbers += (body.invoice.box.form_version,)
+        numbers += (body.invoice.payload.form_version,)
     return numbers
 
 
 _integer_getters = {kind: _integer_getter(command) for kind, command in KINDS.items()}
 
 
-def _string_field_names(command: type[Command]) -> tuple[str, ...]:
-    """The names of all ids, hashes and references in an envelope with a command of this type."""
-    names = ["organizer", "event", "fingerprint"]
-    for field in dataclasses.fields(command):
-        if field.type in ("str", "str | None") or field.name in _OPTIONAL_ID_FIELDS:
-            names.append(f"body.{field.name}")
-        elif field.type == "EncryptedPayload":
-            names += [f"body.{field.name}.key_id", f"body.{field.name}.command"]
-    return tuple(names)
+def _string_getter(command: type[Command]) -> tuple[tuple[str, ...], Callable[[Any], tuple[str | None, ...]]]:
+    """The stored names of the ids, hashes and references in such a command's envelope, and their getter."""
+    paths = {name: name for name in ("organizer", "event", "fingerprint")}
+    for field in msgspec.structs.fields(command):
+        if field.type in (str, str | None) or field.name in _OPTIONAL_ID_FIELDS:
+            paths[f"body.{field.encode_name}"] = f"body.{field.name}"
+        elif field.type is EncryptedPayload:
+            for part in ("key_id", "command"):
+                paths[f"body.{field.encode_name}.{part}"] = f"body.{field.name}.{part}"
+    return tuple(paths), attrgetter(*paths.values())
 
 
 def _nested_strings(body: Register) -> Iterator[tuple[str, str]]:
     """The strings in a `Register` command's lists and optional parts, each with the name of its field."""
-    for ticket_type in body.categories:
+    for ticket_type in body.ticket_types:
         yield "categories", ticket_type
     if body.booking is not msgspec.UNSET:
         yield "booking", body.booking
     if body.visit is not msgspec.UNSET:
-        yield from (("visit", text) for text in (body.visit.id, body.visit.card))
+        yield from (("visit", text) for text in (body.visit.id, body.visit.pass_id))
     if body.addons is not msgspec.UNSET:
-        yield from (("addons", addon.category) for addon in body.addons)
+        yield from (("addons", addon.ticket_type) for addon in body.addons)
     if body.guests is not msgspec.UNSET:
         for guest in body.guests:
             if guest is not None:
-                yield from (("guests", text) for text in (guest.person, guest.box.key_id, guest.box.command))
+                yield from (
+                    ("guests", text) for text in (guest.person, guest.payload.key_id, guest.payload.command)
+                )
     if body.invoice is not msgspec.UNSET:
         invoice_request = body.invoice
         texts = (
             invoice_request.prefix,
             invoice_request.language,
-            invoice_request.box.key_id,
-            invoice_request.box.command,
+            invoice_request.payload.key_id,
+            invoice_request.payload.command,
         )
         yield from (("invoice", text) for text in texts)
 
 
-_string_getters = {
-    command: (
-        names := _string_field_names(command),
-        cast(Callable[[Any], tuple[str | None, ...]], attrgetter(*names)),
-    )
-    for command in KINDS.values()
-}
+_string_getters = {command: _string_getter(command) for command in KINDS.values()}
 # The first bytes of a command of each kind as written here, up to the quotation mark after the kind.
 _KIND_BY_PREFIX: Final = {f'{{"v":{COMMAND_VERSION},"kind":"{kind}'.encode(): kind for kind in KINDS}
 _KIND_OFFSET: Final = len(f'{{"v":{COMMAND_VERSION},"kind":"')
@@ -290,7 +288,7 @@ def encode_command(envelope: Envelope) -> bytes:
             envelope.holder,
             without_added_defaults(body) if isinstance(body, _COMMANDS_WITH_TICKET_TYPES) else body,
             msgspec.UNSET if envelope.version is None else envelope.version,
-            msgspec.UNSET if envelope.seat is None else envelope.seat,
+            msgspec.UNSET if envelope.ticket_number is None else envelope.ticket_number,
         )
     )
 
@@ -323,7 +321,7 @@ def decode_command(value: bytes) -> Envelope:
         decoded.fingerprint,
         decoded.holder,
         decoded.version,
-        decoded.seat,
+        decoded.ticket_number,
     )
 
 
@@ -345,7 +343,7 @@ def describe_invalid_value(envelope: Envelope) -> str:
         has_no_extras = (
             body.addons is body.guests is body.invoice is body.booking is body.visit is msgspec.UNSET
         )
-        if has_no_extras and len("".join(body.categories)) <= max_chars:
+        if has_no_extras and len("".join(body.ticket_types)) <= max_chars:
             return ""
         for name, nested_text in _nested_strings(body):
             if len(nested_text) > max_chars:
@@ -374,7 +372,7 @@ def describe_invalid_value(envelope: Envelope) -> str:
 def _describe_invalid_note(body: Decline) -> str:
     max_chars = limits.COMMAND_TEXT_MAX_CHARS
     for name in ("key_id", "command"):
-        if (chars := len(getattr(body.box, name, ""))) > max_chars:
+        if (chars := len(getattr(body.payload, name, ""))) > max_chars:
             return f"body.box.{name} has {chars} characters; at most {max_chars} are accepted"
     return ""
 
@@ -442,7 +440,7 @@ def encode_fact(numbered: NumberedFact, encoded_registration: str | bytes = b"")
                 fact.event,
                 registration_json,
                 fact.event_after and without_added_defaults(fact.event_after),
-                fact.seat,
+                fact.ticket_number,
                 fact.person,
                 fact.previous,
                 fact.reason,
@@ -481,7 +479,7 @@ def decode_fact(value: bytes) -> NumberedFact:
         data.organizer,
         data.registration,
         data.event_after,
-        data.seat,
+        data.ticket_number,
         data.person,
         data.previous,
         data.reason,

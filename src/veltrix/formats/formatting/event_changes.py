@@ -7,7 +7,6 @@ time slots for which the reader has tickets.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from veltrix.domain.events.change_aspects import ChangeAspect
@@ -15,6 +14,7 @@ from veltrix.domain.events.event import Change, EventSpec
 from veltrix.domain.mail.announcements import ScheduleMove, reveals_join_url
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.formats import postponed_text
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.mail_cards import event_card, event_time

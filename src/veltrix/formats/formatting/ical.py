@@ -6,7 +6,6 @@ Times are in UTC, so a file needs no time zone rules.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -14,6 +13,7 @@ import icalendar
 
 from veltrix.domain.events.event import Day, EventSpec, Text
 from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, slots_span
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.formats import language_of, postponed_text
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -72,10 +72,10 @@ def calendar_slots(
 ) -> list[tuple[str, EventSpec, bool]]:
     """Return (UID, spec limited to the slot, is cancelled) for each time slot of a ticket schedule.
 
-    UIDs derive from ticket numbers (`entry.seat` is the ticket), so changing the slot replaces the calendar
-    entry. If the schedule has only slots, the first ticket uses the event's own UID.
+    UIDs derive from ticket numbers, so changing the slot replaces the calendar entry. If the schedule has
+    only slots, the first ticket uses the event's own UID.
     """
-    ticket_numbers = (entry.seat.number for entry in schedule if not entry.seat.addon)
+    ticket_numbers = (entry.ticket.number for entry in schedule if not entry.ticket.addon)
     main_ticket_number = min(ticket_numbers, default=0) if slots_span(schedule) else 0
     entries = []
     for period, ticket, slot in schedule:

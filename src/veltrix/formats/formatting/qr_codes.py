@@ -130,9 +130,9 @@ def qr_code(text: str) -> QrCode:
     return _layout(version).draw(_codewords(data, _BLOCKS[version]))
 
 
-def ticket_qr_code(base_url: str, event: str, ticket: str) -> QrCode:
+def ticket_qr_code(base_url: str, event: str, ticket_code: str) -> QrCode:
     """Return the QR code of a ticket's link."""
-    return qr_code(ticket_url(base_url, event, ticket))
+    return qr_code(ticket_url(base_url, event, ticket_code))
 
 
 def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:

@@ -38,7 +38,7 @@ def addon_row_labels(spec: EventSpec, addon: TicketType, fmt: Formatter) -> dict
     """Label each slot row of an add-on as if the row were one long slot, by the row's key."""
     labels = {}
     for item in spec.programme:
-        if item.slots and addon.addon_to is not None and addon.key in item.slots.categories:
+        if item.slots and addon.addon_to is not None and addon.key in item.slots.ticket_types:
             slots = item_slots(spec, item)
             labels[item.slots.key] = slot_label(
                 spec, slots[0]._replace(planned_end_ms=slots[-1].planned_end_ms), fmt

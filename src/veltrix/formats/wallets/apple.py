@@ -124,7 +124,7 @@ class ApplePasses:
                 "secondaryFields": [{"key": "starts", "label": starts, **start}, *venue_fields],
                 "auxiliaryFields": [
                     {"key": "name", "label": name, "value": content.name},
-                    {"key": "ticket", "label": ticket, "value": content.category},
+                    {"key": "ticket", "label": ticket, "value": content.ticket_type},
                 ],
                 # Present from the start, because phones announce a field whose value changes.
                 "backFields": [{"key": "change", "value": content.change, "changeMessage": "%@"}],

@@ -134,7 +134,7 @@ class GooglePasses:
         ticket: dict[str, Any] = {
             "state": "ACTIVE" if content.qr_url else "INACTIVE",
             "ticketHolderName": content.name,
-            "ticketType": _localized(content, content.category),
+            "ticketType": _localized(content, content.ticket_type),
         }
         if content.qr_url:
             ticket["barcode"] = {
@@ -150,7 +150,7 @@ def _localized(content: WalletPassContent, value: str) -> dict[str, Any]:
 
 
 def _truncate_texts(content: WalletPassContent, max_chars: int) -> WalletPassContent:
-    fields = ("title", "organizer", "name", "category")
+    fields = ("title", "organizer", "name", "ticket_type")
     too_long = {
         field: getattr(content, field) for field in fields if len(getattr(content, field)) > max_chars
     }

@@ -21,7 +21,7 @@ class WalletPassContent(NamedTuple):
     """Empty, like the end, while the event is postponed."""
     ends_at: str
     name: str
-    category: str
+    ticket_type: str
     """The title of the ticket type, preceded by the reserved seat if there is one."""
     qr_url: str
     """The URL in the QR code; empty if the ticket is not valid."""

@@ -1,8 +1,7 @@
 """Finds the buyer of an order, who differs from the current holder after a ticket transfer.
 
 The buyer keeps the invoices and debts when a ticket is transferred. A registration's `account` can therefore
-contain several orders, each with its own buyer. `order` is the id of such an order, and `box` is a person's
-encrypted data.
+contain several orders, each with its own buyer. `order` is the id of such an order.
 """
 
 from __future__ import annotations
@@ -74,7 +73,7 @@ async def previous_holders(
     for order in sorted(set(orders) - {order_of(registration)}):
         buyer = await find_buyer(queries, registration, order)
         if buyer is not None and key.can_access_event(buyer.registration.event):
-            (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.box])
+            (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.payload])
             if person is not None:
                 people[order] = person
     return people

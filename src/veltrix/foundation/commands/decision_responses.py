@@ -237,22 +237,22 @@ class DecisionResponses:
         assert result_fact is not None and result_fact.fact.registration is not None, (
             "an accepted check-in produces a fact with the registration"
         )
-        registration, ticket_number = result_fact.fact.registration, result_fact.fact.seat
+        registration, ticket_number = result_fact.fact.registration, result_fact.fact.ticket_number
         ((index, ticket),) = registration.indexed([registration.item(ticket_number)])
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         checked_in_at = None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
         event = (await self._event_cache.find(registration.event)).event
         body = CheckedIn(
             registration=registration.id,
-            seat=ticket.number,
-            category=ticket.category,
+            ticket_number=ticket.number,
+            ticket_type=ticket.ticket_type,
             checked_in_at=checked_in_at,
             attendee=attendee_out(registration, index, personal_data),
             decision=decision_ref(decided.decision),
             addons=[
                 type_key
                 for type_key in registration.admitted_to(ticket.number)
-                if type_key != ticket.category
+                if type_key != ticket.ticket_type
             ]
             or UNSET,
             payment=balance_out(registration, statement_of(event, registration)),
@@ -261,7 +261,7 @@ class DecisionResponses:
                 entry.slot.key for entry in ticket_schedule(event.spec, registration, ticket) if entry.slot
             ]
             or UNSET,
-            spot=ticket.spot,
+            seat=ticket.seat,
             unanswered=unanswered_by_ticket(event.spec.form, registration, personal_data).get(
                 ticket.number, UNSET
             ),

@@ -6,7 +6,7 @@ triggered by organizers, payments or the waitlist never count, and a registratio
 paid.
 
 Suppose somebody registers ada@example.org six times for one event, and the quota is five. The sixth
-registration is still accepted, but the command's encrypted personal data (`box`) is marked as `combined`. The
+registration is still accepted, but the command's encrypted personal data is marked as `combined`. The
 notification service withholds the mails of such registrations, and Ada gets one combined mail a day with a
 link to all her tickets.
 
@@ -20,7 +20,6 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from enum import StrEnum
 from typing import Final, NamedTuple, Protocol
 
@@ -50,6 +49,7 @@ from veltrix.domain.money.orders import buyer_in, order_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import statement_of
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import NONCE_BYTES, Person, decrypt_payload, encrypt_person
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.store import RecordStore
@@ -183,7 +183,7 @@ class MailLimit:
                 self._ports.clock.now_ms(),
                 target_event,
             )
-            payloads = [registration.box, *(ticket.box for ticket in registration.guests())]
+            payloads = [registration.payload, *(ticket.payload for ticket in registration.guests())]
             emails = await self._emails(registration.event, payloads)
             if mailboxes := await self._mailboxes_over_limit(organizer, emails, request):
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
@@ -207,10 +207,10 @@ class MailLimit:
             return  # no mail follows
         if isinstance(command, IssueInvoice) and registration.invoices:
             buyer = buyer_in(registration, command.order or order_of(registration))
-            emails = await self._emails(event.id, [None if buyer is None else buyer.box])
+            emails = await self._emails(event.id, [None if buyer is None else buyer.payload])
             await self._admit_or_raise(emails, self._request(Allowance.INVOICES, envelope))
         if _names_new_holder(envelope, registration):
-            emails = await self._emails(event.id, [envelope.box])
+            emails = await self._emails(event.id, [envelope.payload])
             request = self._request(Allowance.TICKETS, envelope)
             if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
                 await self._mark_as_combined(envelope, mailboxes)
@@ -255,13 +255,15 @@ class MailLimit:
         assert isinstance(command, Register | Transfer | ChangeAnswers)
         try:
             command = replace(
-                command, box=await self._mark_payload(envelope, command.person, command.box, mailboxes)
+                command,
+                payload=await self._mark_payload(envelope, command.person, command.payload, mailboxes),
             )
             if isinstance(command, Register) and command.guests:
                 guests = [
                     guest
                     and Guest(
-                        guest.person, await self._mark_payload(envelope, guest.person, guest.box, mailboxes)
+                        guest.person,
+                        await self._mark_payload(envelope, guest.person, guest.payload, mailboxes),
                     )
                     for guest in command.guests
                 ]
@@ -391,7 +393,7 @@ def _names_new_holder(envelope: Envelope, registration: Registration) -> bool:
     It does so by a transfer, or when a guest fills in a ticket that has no personal data yet.
     """
     is_unclaimed = any(
-        ticket.number == envelope.seat and ticket.box is None
+        ticket.number == envelope.ticket_number and ticket.payload is None
         for ticket in registration.tickets_and_donations(with_ended=True)
     )
     return isinstance(envelope.body, Transfer) or (isinstance(envelope.body, ChangeAnswers) and is_unclaimed)
@@ -403,8 +405,8 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
     These are the person who registered and the guest named on the changed ticket.
     """
     command = envelope.body
-    # `seat` is a ticket number. The envelope has one if the request came through a single ticket's link.
-    changed_number = envelope.seat or getattr(command, "seat", None)
+    # The envelope has one if the request came through a single ticket's link.
+    changed_number = envelope.ticket_number or getattr(command, "ticket_number", None)
     # A change to an add-on also concerns the guest of the ticket that it belongs to.
     ticket_numbers = {changed_number} | {
         ticket.addon.ticket
@@ -412,10 +414,10 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
         if ticket.number == changed_number and ticket.addon
     }
     recipients = {
-        ticket.person: ticket.box
+        ticket.person: ticket.payload
         for ticket in registration.guests(with_ended=True)
-        if ticket.number in ticket_numbers and ticket.person is not UNSET and ticket.box is not None
+        if ticket.number in ticket_numbers and ticket.person is not UNSET and ticket.payload is not None
     }
-    if isinstance(command, ChangeAnswers) and envelope.seat is not None:
+    if isinstance(command, ChangeAnswers) and envelope.ticket_number is not None:
         return recipients  # a guest edited their own answers
-    return recipients | {registration.person: registration.box}
+    return recipients | {registration.person: registration.payload}

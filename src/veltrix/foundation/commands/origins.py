@@ -1,7 +1,7 @@
 """Computes an order's `Origin`: keyed hashes of the client's IP network and of the buyer's mailbox.
 
 An event can limit the unpaid tickets per origin (`unpaid_limit`), so that one visitor cannot reserve all
-seats without paying. The fields named `categories` hold ticket types.
+seats without paying.
 """
 
 from __future__ import annotations
@@ -51,7 +51,8 @@ class Origins:
         spec = cached_event.event.spec
         assert isinstance(register, Register)
         if spec.unpaid_limit is not None and any(
-            ticket_type.may_cost and ticket_type.key in register.categories for ticket_type in spec.categories
+            ticket_type.may_cost and ticket_type.key in register.ticket_types
+            for ticket_type in spec.ticket_types
         ):
             register.origin = origin_of(cached_event, self.network(request, cached_event), email)
             if register.origin and await self.can_verify(cached_event):

@@ -56,8 +56,7 @@ class SystemCommands:
     ) -> bool:
         """Submit a command. Returns whether it was accepted. Raises `Problem` unavailable if it is not
         decided in time."""
-        # `box` is the command's encrypted personal data, which already carries the command id.
-        payload = getattr(command, "box", None)
+        payload = getattr(command, "payload", None)
         envelope_id = (
             payload.command
             if payload is not None

@@ -70,10 +70,10 @@ class _Answers(Protocol):
 
 
 class _Body(_Answers, Protocol):
-    """A request body with answers for the whole registration, and for each ticket (`seats`)."""
+    """A request body with answers for the whole registration, and for each ticket."""
 
     @property
-    def seats(self) -> Sequence[_Answers]: ...
+    def tickets(self) -> Sequence[_Answers]: ...
 
 
 B = TypeVar("B", bound=_Body)
@@ -169,7 +169,7 @@ class AnswerFileStore:
         body = deepcopy(body)
         faults = []
         stored_by_displayed = {shown_answer(answer): answer for answer in own}
-        by_pointer = {f"/seats/{index}": ticket.answers for index, ticket in enumerate(body.seats)}
+        by_pointer = {f"/seats/{index}": ticket.answers for index, ticket in enumerate(body.tickets)}
         for pointer, answers in ({"": body.answers} | by_pointer).items():
             for key in event.spec.form.file_keys:
                 if not answers or not (sent := answers.get(key)):

@@ -106,8 +106,7 @@ class NoteStore:
 
         A result is None after a concurrent change, and has `erased` set if the person was erased.
         """
-        # `box` is the registration's encrypted personal data.
-        keys = await self._vault.keys(list({registration.box.key_id for registration, _, _ in changes}))
+        keys = await self._vault.keys(list({registration.payload.key_id for registration, _, _ in changes}))
         results: list[NoteChange | None] = []
         records = []
         for registration, previous, note in changes:
@@ -115,8 +114,8 @@ class NoteStore:
             # Records are sorted by time, which must therefore rise even if clocks differ.
             number = previous.number + 1
             at_ms = max(now_ms, previous.at_ms + 1)
-            key_id = registration.box.key_id
-            key = keys.get(registration.box.key_id)
+            key_id = registration.payload.key_id
+            key = keys.get(registration.payload.key_id)
             results.append(
                 NoteChange(
                     registration.id, note, number, at_ms, key_id, erased=key is None, event=registration.event

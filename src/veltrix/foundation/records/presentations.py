@@ -13,6 +13,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
+from veltrix.domain.values import fields_of
 from veltrix.foundation.records.cache import FallbackCache
 from veltrix.foundation.records.store import RecordStore
 from veltrix.observability.logging import get_logger
@@ -22,7 +23,7 @@ from veltrix.ports.presentation import NO_PRESENTATION, Presentation
 from veltrix.ports.system import Clock, Entropy
 
 _log = get_logger("registration")
-_UNREADABLE: Final = Presentation(join_categories=())
+_UNREADABLE: Final = Presentation(join_ticket_types=())
 
 
 class StoredPresentation(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -32,7 +33,7 @@ class StoredPresentation(msgspec.Struct, frozen=True, omit_defaults=True):
     overrides: tuple[str, ...] = ()
 
     def within(self, series: StoredPresentation) -> Presentation:
-        names = (name for name in Presentation.__struct_fields__ if name in self.overrides)
+        names = (field.name for field in fields_of(Presentation) if field.stored_name in self.overrides)
         return msgspec.structs.replace(
             series.presentation, **{name: getattr(self.presentation, name) for name in names}
         )
@@ -68,9 +69,9 @@ class PresentationStore:
     async def save(self, organizer: str, owner: str, presentation: Presentation, series: str = "") -> None:
         inherited = await self.load(organizer, series) if series else presentation
         overrides = tuple(
-            name
-            for name in Presentation.__struct_fields__
-            if getattr(presentation, name) != getattr(inherited, name)
+            field.stored_name
+            for field in fields_of(Presentation)
+            if getattr(presentation, field.name) != getattr(inherited, field.name)
         )
         stored = StoredPresentation(presentation, overrides)
         await self._records.update(organizer, owner, lambda _: stored, self._clock.now_ms(), event=owner)

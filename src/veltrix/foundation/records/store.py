@@ -14,13 +14,14 @@ from __future__ import annotations
 import hashlib
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.errors import PortError

@@ -8,7 +8,6 @@ validation errors to `faults`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from typing import Annotated, Final
 
 import msgspec
@@ -17,6 +16,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.codes import codes_used
 from veltrix.domain.events.event import AccessCode, CodeBatch, Discount, DiscountKind, EventSpec, Window
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.schemas.registration_requests import parse_instant
@@ -50,7 +50,9 @@ class AccessCodeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=Tru
     id: Annotated[str, Meta(max_length=CODE_ID_CHARS)] | None = None
     label: Label = ""
     uses: Annotated[int, Meta(ge=1, le=1_000_000)] | None = None
-    categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    ticket_types: Annotated[list[Key], Meta(max_length=limits.TICKET_TYPES_MAX)] = msgspec.field(
+        default_factory=list, name="categories"
+    )
     discount: DiscountIn | None = None
     locks: bool | None = None
     opens_at: Instant | None = None
@@ -64,7 +66,9 @@ class CodeBatchIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True
     key: Key
     count: Annotated[int, Meta(ge=1, le=limits.CODES_PER_BATCH_MAX)]
     label: Label = ""
-    categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    ticket_types: Annotated[list[Key], Meta(max_length=limits.TICKET_TYPES_MAX)] = msgspec.field(
+        default_factory=list, name="categories"
+    )
     discount: DiscountIn | None = None
     locks: bool | None = None
     opens_at: Instant | None = None
@@ -90,7 +94,7 @@ class AccessCodeOut(msgspec.Struct):
     label: str
     uses: int | None
     used: int | None
-    categories: list[str]
+    ticket_types: list[str] = msgspec.field(name="categories")
     discount: DiscountOut | None = None
     locks: bool = True
     opens_at: str | None = None
@@ -104,7 +108,7 @@ class CodeBatchOut(msgspec.Struct):
     key: str
     count: int
     label: str
-    categories: list[str]
+    ticket_types: list[str] = msgspec.field(name="categories")
     discount: DiscountOut | None
     locks: bool
     opens_at: str | None
@@ -173,7 +177,7 @@ def access_codes_out(
             code.label,
             code.uses,
             None if uses is None else uses.get(code.hash, 0),
-            list(code.categories),
+            list(code.ticket_types),
             _discount_out(code.discount),
             code.locks,
             format_opens_at(code.valid),
@@ -191,7 +195,7 @@ def code_batches_out(spec: EventSpec, uses: dict[str, int] | None) -> list[CodeB
             batch.batch,
             batch.count,
             batch.effect.label,
-            list(batch.effect.categories),
+            list(batch.effect.ticket_types),
             _discount_out(batch.effect.discount),
             batch.effect.locks,
             format_opens_at(batch.effect.valid),
@@ -212,7 +216,7 @@ def _parse_code_terms(
         hashed,
         body.label,
         uses,
-        tuple(body.categories),
+        tuple(body.ticket_types),
         discount,
         discount is None if body.locks is None else body.locks,
         parse_window(pointer, body.opens_at, body.closes_at, faults),

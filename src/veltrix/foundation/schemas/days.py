@@ -4,7 +4,6 @@ the OpenAPI description."""
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import count
 from typing import Annotated
@@ -16,6 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.local_times import existing_times
 from veltrix.domain.validation.event import is_time_zone
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.time_parsing import parse_local_time
 from veltrix.foundation.schemas.access_codes import Key
 from veltrix.foundation.schemas.recurrence import (
@@ -128,9 +128,9 @@ class AttendanceRow(msgspec.Struct):
     """A ticket that is confirmed or was used, and the days on which it was checked in."""
 
     registration: str
-    seat: int  # the ticket's number
+    ticket_number: int = msgspec.field(name="seat")  # the ticket's number
     name: str | None
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     days: dict[str, str]
     cancelled: bool
 

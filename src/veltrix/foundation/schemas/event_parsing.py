@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -36,6 +35,7 @@ from veltrix.domain.events.questions import Condition
 from veltrix.domain.languages import best_tag, tag_of
 from veltrix.domain.seats.validation import with_hall_capacities
 from veltrix.domain.validation.event import Fault
+from veltrix.domain.values import attribute_of, replace
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.formats.formatting.time_zones import resolve_time_zone
 from veltrix.formats.formatting.venues import with_https
@@ -48,11 +48,11 @@ from veltrix.foundation.schemas.days import DayRuleIn, parse_days
 from veltrix.foundation.schemas.draws import parse_draw
 from veltrix.foundation.schemas.events import (
     DEFAULT_LANGUAGE,
-    CategoryIn,
     EventIn,
     FormIn,
     QuestionIn,
     SlotRowIn,
+    TicketTypeIn,
 )
 from veltrix.foundation.schemas.payment_methods import (
     TextIn,
@@ -87,9 +87,9 @@ def parse_event_spec(
         starts_local=body.starts_at or "",
         ends_local=body.ends_at or "",
         pools=tuple(PoolSpec(pool.key, pool.capacity) for pool in body.pools),
-        categories=tuple(
+        ticket_types=tuple(
             _parse_ticket_type(f"/categories/{index}", ticket_type, body, faults)
-            for index, ticket_type in enumerate(body.categories)
+            for index, ticket_type in enumerate(body.ticket_types)
         ),
         description=_parse_optional_text("/description", body.description, faults),
         venue=_parse_optional_text("/venue", body.venue, faults),
@@ -102,8 +102,8 @@ def parse_event_spec(
         form=_parse_form(body.form, faults, current),
         access_codes=codes,
         reminders=None if body.reminders is None else tuple(body.reminders),
-        codes_by_category=(bool(codes or batches) and not _keeps_legacy_codes(current, codes, batches))
-        or any(ticket_type.needs_code for ticket_type in body.categories),
+        codes_by_ticket_type=(bool(codes or batches) and not _keeps_legacy_codes(current, codes, batches))
+        or any(ticket_type.needs_code for ticket_type in body.ticket_types),
         code_batches=batches,
         payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
         check_in_lists=_parse_check_in_lists(body, faults),
@@ -114,7 +114,11 @@ def parse_event_spec(
         full_refund=parse_full_refund(body.full_refund_until or None, current, faults),
         programme=_parse_programme(body, faults),
         metadata=tuple((body.metadata or {}).items()),
-        **{name: value for name in SETTINGS if (value := getattr(body, name)) is not UNSET},
+        **{
+            setting.attribute: value
+            for setting in SETTINGS.values()
+            if (value := getattr(body, setting.attribute)) is not UNSET
+        },
     )
     faults += check_texts("/metadata", body.metadata or {})
     return _with_days(with_hall_capacities(spec, current), body, current, faults), faults
@@ -122,7 +126,7 @@ def parse_event_spec(
 
 def _parse_unpaid_limit(body: EventIn) -> UnpaidLimit | None:
     limit = body.unpaid_limit
-    return UnpaidLimit(limit.network_percent, limit.mailbox_seats) if limit else None
+    return UnpaidLimit(limit.network_percent, limit.mailbox_tickets) if limit else None
 
 
 def _with_days(
@@ -154,7 +158,7 @@ def _keeps_legacy_codes(
 
     An edit of something else must neither change old codes nor let an inactive batch lock a sale.
     """
-    if current is None or current.codes_by_category or (not codes and batches != current.code_batches):
+    if current is None or current.codes_by_ticket_type or (not codes and batches != current.code_batches):
         return False
     return replace(current, access_codes=codes).without_code_texts() == current.without_code_texts()
 
@@ -198,7 +202,7 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         depth = 1
         keys = [pool.key for pool in body.pools] if parts[0] == "pools" else []
         if parts[0] == "categories":
-            keys = [ticket_type.key for ticket_type in body.categories]
+            keys = [ticket_type.key for ticket_type in body.ticket_types]
         elif parts[0] == "code_batches":
             keys = batches
         elif parts[0] == "check_in_lists":
@@ -226,7 +230,10 @@ def _existing_parts(parts: list[str], body: EventIn) -> list[str]:
     for depth, part in enumerate(parts):
         if isinstance(value, str) or (isinstance(value, list) and part.isdigit() and int(part) >= len(value)):
             return parts[:depth]
-        value = value[int(part)] if isinstance(value, list) and part.isdigit() else getattr(value, part, None)
+        if isinstance(value, list) and part.isdigit():
+            value = value[int(part)]
+        else:
+            value = getattr(value, attribute_of(type(value), part), None)
     return parts
 
 
@@ -260,7 +267,7 @@ def _parse_optional_text(pointer: str, text: TextOrString | None, faults: list[F
 
 
 def _parse_ticket_type(
-    pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]
+    pointer: str, body: TicketTypeIn, event: EventIn, faults: list[FieldFault]
 ) -> TicketType:
     pools = tuple(body.pools)
     if not pools and body.admits and len(event.pools) == 1:
@@ -291,7 +298,9 @@ def _parse_ticket_type(
             for index, part in enumerate(body.tax_parts)
         ),
         body.worth_minor,
-        None if body.card is None else PassTerms(body.card.visits, body.card.months, body.card.ticket),
+        None
+        if body.pass_terms is None
+        else PassTerms(body.pass_terms.visits, body.pass_terms.months, body.pass_terms.visit_ticket_type),
         body.needs_approval,
         valid_days=None if body.days is None else tuple(body.days),
         admits=body.admits,
@@ -320,7 +329,7 @@ def _parse_check_in_lists(body: EventIn, faults: list[FieldFault]) -> tuple[Chec
         window = parse_window(pointer, check_in_list.opens_at, check_in_list.closes_at, faults)
         check_in_lists.append(
             CheckInList(
-                check_in_list.key, title, tuple(check_in_list.categories), check_in_list.times, window
+                check_in_list.key, title, tuple(check_in_list.ticket_types), check_in_list.times, window
             )
         )
     return tuple(check_in_lists)
@@ -345,7 +354,7 @@ def _parse_slot_row(pointer: str, row: SlotRowIn, faults: list[FieldFault]) -> S
         row.minutes,
         row.count,
         row.capacity,
-        tuple(row.categories),
+        tuple(row.ticket_types),
         place,
         row.once,
         weekdays,
@@ -385,7 +394,7 @@ def _parse_question(
         body.scope,
         body.required,
         choices,
-        tuple(body.categories),
+        tuple(body.ticket_types),
         dict(removed[-limits.FORMER_CHOICES_MAX :]) or None,
         None if body.help is None else parse_text(f"{pointer}/help", body.help, faults),
         None if body.only_if is None else Condition(body.only_if.question, tuple(body.only_if.answers)),

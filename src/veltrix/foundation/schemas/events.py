@@ -26,6 +26,7 @@ from veltrix.domain.events.event import (
     WaitlistMode,
 )
 from veltrix.formats.encoding.encryption import KeyedHashes
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.schemas.access_codes import (
     AccessCodeIn,
@@ -55,13 +56,12 @@ from veltrix.foundation.schemas.payment_methods import (
     payment_out,
     text_out,
 )
-from veltrix.foundation.schemas.prices import CardBody, PriceIn, TaxPartIn, TaxPartOut
+from veltrix.foundation.schemas.prices import PassTermsBody, PriceIn, TaxPartIn, TaxPartOut
 from veltrix.foundation.schemas.registration_requests import Metadata
 from veltrix.foundation.schemas.registration_responses import Price, format_timestamp
 from veltrix.foundation.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.foundation.web.problems import Explained, translate_faults
 from veltrix.foundation.web.read_only_fields import without_read_only
-from veltrix.ports.queries import EventView
 
 Count = Annotated[int, Meta(ge=0, le=limits.CAPACITY_MAX)]
 Hours = Annotated[int, Meta(ge=1, le=limits.REMINDER_MAX_H)]
@@ -75,7 +75,8 @@ class PoolIn(msgspec.Struct, forbid_unknown_fields=True):
     capacity: Count
 
 
-class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+@published_as("CategoryIn")
+class TicketTypeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """A kind of ticket. `pools` is optional if the event has only one pool.
 
     `addon_to` makes it an add-on, which is chosen with a ticket of one of these categories, or of any if the
@@ -89,12 +90,12 @@ class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
 
     key: Key
     title: TextOrString | None = None
-    pools: Annotated[list[Key], Meta(max_length=limits.POOLS_PER_CATEGORY_MAX)] = []
+    pools: Annotated[list[Key], Meta(max_length=limits.POOLS_PER_TICKET_TYPE_MAX)] = []
     price: PriceIn | None = None
     opens_at: Instant | None = None
     closes_at: Instant | None = None
     summary: TextOrString | None = None
-    addon_to: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] | None = None
+    addon_to: Annotated[list[Key], Meta(max_length=limits.TICKET_TYPES_MAX)] | None = None
     group: Key | None = None
     hidden: bool = False
     after: Key | None = None
@@ -103,12 +104,12 @@ class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     needs_code: bool = False
     tax_parts: Annotated[list[TaxPartIn], Meta(max_length=limits.TAX_PARTS_MAX)] = []
     worth_minor: Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)] | None = None
-    card: CardBody | None = None
+    pass_terms: PassTermsBody | None = msgspec.field(default=None, name="card")
     needs_approval: bool = False
     # The event days on which the ticket is valid. None means all, and an empty list only its time slots.
     days: Annotated[list[Key], Meta(max_length=limits.EVENT_DAYS_MAX)] | None = None
     # People per ticket: several for a group ticket, and 0 for a donation.
-    admits: Annotated[int, Meta(ge=0, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    admits: Annotated[int, Meta(ge=0, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
 
 
 class WindowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -139,7 +140,9 @@ class UnpaidLimitIn(msgspec.Struct, forbid_unknown_fields=True):
     # The share of the event's seats that orders from one IP network may leave unpaid.
     network_percent: Annotated[int, Meta(ge=1, le=100)] = limits.UNPAID_NETWORK_PERCENT
     # The unpaid seats allowed for one e-mail address, including its `+` variants.
-    mailbox_seats: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_PERSON_MAX)] = limits.UNPAID_MAILBOX_SEATS
+    mailbox_tickets: Annotated[int, Meta(ge=1, le=limits.TICKETS_PER_PERSON_MAX)] = msgspec.field(
+        default=limits.UNPAID_MAILBOX_TICKETS, name="mailbox_seats"
+    )
 
 
 Age = Annotated[int, Meta(ge=0, le=limits.AGE_MAX_YEARS)]
@@ -165,7 +168,9 @@ class QuestionIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     scope: QuestionScope = QuestionScope.REGISTRATION
     required: bool = False
     choices: Annotated[dict[Key, TextOrString], Meta(max_length=limits.CHOICES_MAX)] = {}
-    categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    ticket_types: Annotated[list[Key], Meta(max_length=limits.TICKET_TYPES_MAX)] = msgspec.field(
+        default_factory=list, name="categories"
+    )
     former_choices: Annotated[dict[Key, TextOrString], Meta(max_length=limits.FORMER_CHOICES_MAX)] = {}
     help: TextOrString | None = None
     only_if: AnswerCondition | None = None
@@ -198,7 +203,9 @@ class CheckInListIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=Tr
 
     key: Key
     title: TextOrString | None = None
-    categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    ticket_types: Annotated[list[Key], Meta(max_length=limits.TICKET_TYPES_MAX)] = msgspec.field(
+        default_factory=list, name="categories"
+    )
     times: Annotated[int, Meta(ge=0, le=limits.CHECK_INS_PER_TICKET_MAX)] = 1
     opens_at: Instant | None = None
     closes_at: Instant | None = None
@@ -213,7 +220,9 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     key: Annotated[str, Meta(min_length=1, max_length=limits.SLOT_ROW_KEY_MAX_CHARS)]
     minutes: Annotated[int, Meta(ge=1, le=limits.SLOT_ROW_MINUTES_MAX)]
     capacity: Annotated[int, Meta(ge=1, le=limits.CAPACITY_MAX)]
-    categories: Annotated[list[Key], Meta(min_length=1, max_length=limits.CATEGORIES_MAX)]
+    ticket_types: Annotated[list[Key], Meta(min_length=1, max_length=limits.TICKET_TYPES_MAX)] = (
+        msgspec.field(name="categories")
+    )
     count: Annotated[int, Meta(ge=1, le=limits.SLOT_ROW_MINUTES_MAX)] = 1
     place: TextOrString | None = None
     once: bool = False
@@ -226,7 +235,7 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
         Meta(max_length=limits.SLOT_ROW_MINUTES_MAX),
     ] = []
     exclusive: bool = False
-    min_people: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    min_people: Annotated[int, Meta(ge=1, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
     surplus: Annotated[tuple[int, ...], Meta(max_length=limits.SLOTS_MAX)] = ()
 
 
@@ -275,14 +284,18 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     starts_at: Local | UnsetType = UNSET
     ends_at: Local | UnsetType = UNSET
     pools: Annotated[list[PoolIn], Meta(min_length=1, max_length=limits.POOLS_MAX)] = []
-    categories: Annotated[list[CategoryIn], Meta(min_length=1, max_length=limits.CATEGORIES_MAX)]
+    ticket_types: Annotated[list[TicketTypeIn], Meta(min_length=1, max_length=limits.TICKET_TYPES_MAX)] = (
+        msgspec.field(name="categories")
+    )
     description: TextOrString | None = None
     venue: TextOrString | None = None
     windows: Annotated[list[WindowIn], Meta(max_length=limits.WINDOWS_MAX)] = []
-    seats_per_registration: Annotated[int, _range_of("seats_per_registration")] = (
-        limits.SEATS_PER_REGISTRATION
+    tickets_per_registration: Annotated[int, _range_of("seats_per_registration")] = msgspec.field(
+        default=limits.TICKETS_PER_REGISTRATION, name="seats_per_registration"
     )
-    seats_per_person: Annotated[int, _range_of("seats_per_person")] | None = None
+    tickets_per_person: Annotated[int, _range_of("seats_per_person")] | None = msgspec.field(
+        default=None, name="seats_per_person"
+    )
     one_per_email: bool = False
     waitlist: WaitlistIn | None = None
     holds: HoldsIn | None = None
@@ -301,7 +314,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     transfer_grace_days: Annotated[int, _range_of("transfer_grace_days")] | UnsetType = UNSET
     prorated: bool | UnsetType = UNSET
     hall: str | UnsetType | None = UNSET
-    choose_spots: bool | UnsetType = UNSET
+    choose_seats: bool | UnsetType = msgspec.field(default=UNSET, name="choose_spots")
     quantity_discounts: QuantityDiscounts | UnsetType = UNSET
     programme: ProgrammeIn | UnsetType = UNSET
     archived: bool = False
@@ -343,7 +356,8 @@ class PoolOut(msgspec.Struct):
     capacity: int
 
 
-class CategoryOut(msgspec.Struct, omit_defaults=True):
+@published_as("CategoryOut")
+class TicketTypeOut(msgspec.Struct, omit_defaults=True):
     """A kind of ticket."""
 
     key: str
@@ -362,7 +376,7 @@ class CategoryOut(msgspec.Struct, omit_defaults=True):
     needs_code: bool
     tax_parts: list[TaxPartOut]
     worth_minor: int | None
-    card: CardBody | None
+    pass_terms: PassTermsBody | None = msgspec.field(name="card")
     needs_approval: bool
     days: list[str] | UnsetType = UNSET
     admits: int = 1
@@ -403,7 +417,7 @@ class UnpaidLimitOut(msgspec.Struct):
     """The limit on the unpaid seats of one visitor."""
 
     network_percent: int
-    mailbox_seats: int
+    mailbox_tickets: int = msgspec.field(name="mailbox_seats")
 
 
 class QuestionOut(msgspec.Struct, omit_defaults=True):
@@ -415,7 +429,7 @@ class QuestionOut(msgspec.Struct, omit_defaults=True):
     scope: QuestionScope
     required: bool
     choices: dict[str, TextOut]
-    categories: list[str]
+    ticket_types: list[str] = msgspec.field(name="categories")
     former_choices: dict[str, TextOut]
     help: TextOut | None = None
     only_if: AnswerCondition | None = None
@@ -440,7 +454,7 @@ class CheckInListOut(msgspec.Struct):
 
     key: str
     title: TextOut
-    categories: list[str]
+    ticket_types: list[str] = msgspec.field(name="categories")
     times: int
     opens_at: str | None
     closes_at: str | None
@@ -452,7 +466,7 @@ class SlotRowOut(msgspec.Struct, omit_defaults=True):
     key: str
     minutes: int
     capacity: int
-    categories: list[str]
+    ticket_types: list[str] = msgspec.field(name="categories")
     count: int
     place: TextOut | None
     once: bool
@@ -498,10 +512,10 @@ class EventOut(msgspec.Struct, EventTimes, kw_only=True):
     start_time: str
     end_time: str
     pools: list[PoolOut]
-    categories: list[CategoryOut]
+    ticket_types: list[TicketTypeOut] = msgspec.field(name="categories")
     windows: list[WindowOut]
-    seats_per_registration: int
-    seats_per_person: int | None
+    tickets_per_registration: int = msgspec.field(name="seats_per_registration")
+    tickets_per_person: int | None = msgspec.field(name="seats_per_person")
     one_per_email: bool
     waitlist: WaitlistOut | None
     holds: HoldsOut | None
@@ -533,7 +547,7 @@ class EventOut(msgspec.Struct, EventTimes, kw_only=True):
     separate_invoices: bool
     transfer_grace_days: int
     prorated: bool
-    choose_spots: bool
+    choose_seats: bool = msgspec.field(name="choose_spots")
     quantity_discounts: list[QuantityDiscountBody] = []
     days: list[DayOut] = []
     draw: DrawOut | None = None
@@ -555,37 +569,6 @@ class EventPage(msgspec.Struct):
 
     items: list[EventOut]
     next_cursor: str | None
-
-
-class PoolSeats(msgspec.Struct):
-    """The free seats of a pool."""
-
-    key: str
-    capacity: int
-    taken: int
-    free: int
-
-
-class AsOf(msgspec.Struct):
-    """A position in the log: all commands of the partition before `offset` are counted."""
-
-    partition: int
-    offset: int
-
-
-class Seats(msgspec.Struct):
-    """The free seats of an event. `waiting` is the number of registrations on the waitlist.
-
-    `waiting_addons` has the number of add-ons that wait although their ticket has a seat, by category. It is
-    omitted if there are none. `in_line`, only for the organizer: requests that are not decided yet.
-    """
-
-    event: str
-    as_of: AsOf
-    pools: list[PoolSeats]
-    waiting: int
-    waiting_addons: dict[str, int] | UnsetType = UNSET
-    in_line: int | UnsetType = UNSET
 
 
 def event_out(
@@ -619,7 +602,7 @@ def event_out(
         start_time=format_iso_local(spec.planned_start_ms(), spec.time_zone),
         end_time=format_iso_local(spec.planned_end_ms(), spec.time_zone),
         pools=[PoolOut(pool.key, pool.capacity) for pool in spec.pools if pool.key not in hidden],
-        categories=[_ticket_type_out(kind) for kind in spec.categories if full or not kind.hidden],
+        ticket_types=[_ticket_type_out(kind) for kind in spec.ticket_types if full or not kind.hidden],
         windows=[WindowOut(format_opens_at(window), format_closes_at(window)) for window in spec.windows],
         waitlist=_waitlist_out(spec),
         holds=None if spec.holds is None else HoldsOut(spec.holds.ttl_s, spec.holds.registrant_may_confirm),
@@ -642,9 +625,9 @@ def event_out(
         created_at=format_timestamp(event.created_ms),
         changed_at=format_timestamp(event.changed_ms),
         url=url,
-        **{name: getattr(spec, name) for name in SETTINGS},
+        **{setting.attribute: getattr(spec, setting.attribute) for setting in SETTINGS.values()},
     )
-    body.quantity_discounts = discounts_out(spec, {ticket_type.key for ticket_type in body.categories})
+    body.quantity_discounts = discounts_out(spec, {ticket_type.key for ticket_type in body.ticket_types})
     if full and event.changes:
         body.changes = [_change_out(change) for change in event.changes]
     return _with_private_fields(body, spec, code_uses, hashes) if full else body
@@ -652,8 +635,10 @@ def event_out(
 
 def hidden_pools(spec: EventSpec) -> set[str]:
     """Return the keys of the pools that only hidden ticket types use."""
-    shown = {pool for ticket_type in spec.categories if not ticket_type.hidden for pool in ticket_type.pools}
-    return {pool for ticket_type in spec.categories for pool in ticket_type.pools} - shown
+    shown = {
+        pool for ticket_type in spec.ticket_types if not ticket_type.hidden for pool in ticket_type.pools
+    }
+    return {pool for ticket_type in spec.ticket_types for pool in ticket_type.pools} - shown
 
 
 def _change_out(change: Change) -> AnnouncedChange:
@@ -674,12 +659,14 @@ def _with_private_fields(
     body.hall = spec.hall or UNSET
     body.warnings = translate_faults(unsupported_pairs(spec), "en") or UNSET
     limit = spec.unpaid_limit
-    body.unpaid_limit = None if limit is None else UnpaidLimitOut(limit.network_percent, limit.mailbox_seats)
+    body.unpaid_limit = (
+        None if limit is None else UnpaidLimitOut(limit.network_percent, limit.mailbox_tickets)
+    )
     return body
 
 
-def _ticket_type_out(ticket_type: TicketType) -> CategoryOut:
-    return CategoryOut(
+def _ticket_type_out(ticket_type: TicketType) -> TicketTypeOut:
+    return TicketTypeOut(
         ticket_type.key,
         text_out(ticket_type.title),
         list(ticket_type.pools),
@@ -700,8 +687,12 @@ def _ticket_type_out(ticket_type: TicketType) -> CategoryOut:
         ],
         ticket_type.worth_minor,
         None
-        if ticket_type.card is None
-        else CardBody(ticket_type.card.visits, ticket_type.card.months, ticket_type.card.ticket),
+        if ticket_type.pass_terms is None
+        else PassTermsBody(
+            ticket_type.pass_terms.visits,
+            ticket_type.pass_terms.months,
+            ticket_type.pass_terms.visit_ticket_type,
+        ),
         ticket_type.needs_approval,
         days=UNSET if ticket_type.valid_days is None else list(ticket_type.valid_days),
         admits=ticket_type.admits,
@@ -720,7 +711,7 @@ def _check_in_lists_out(spec: EventSpec) -> list[CheckInListOut]:
         CheckInListOut(
             check_in_list.key,
             text_out(check_in_list.title),
-            list(check_in_list.categories),
+            list(check_in_list.ticket_types),
             check_in_list.times,
             format_opens_at(check_in_list.window),
             format_closes_at(check_in_list.window),
@@ -766,22 +757,6 @@ def _form_out(spec: EventSpec) -> FormOut:
         for question in spec.form.questions
     ]
     return FormOut(spec.form.version, spec.form.min_version, questions)
-
-
-def seats_out(view: EventView, *, full: bool = False) -> Seats:
-    """Return the free seats of an event. `full` includes the pools of hidden tickets, for the organizer."""
-    hidden = set() if full else hidden_pools(view.event.spec)
-    return Seats(
-        view.event.id,
-        AsOf(view.partition, view.next_offset),
-        [
-            PoolSeats(pool.key, pool.capacity, pool.taken, pool.free)
-            for pool in view.pools
-            if pool.key not in hidden
-        ],
-        view.waiting,
-        dict(sorted(view.waiting_addons.items())) or UNSET,
-    )
 
 
 def editable_fields(event: Event) -> dict[str, Any]:

@@ -11,25 +11,26 @@ from msgspec.structs import replace
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.orders.groups import seat_count
+from veltrix.domain.orders.groups import item_count
 
 
 def with_whole_groups(spec: EventSpec, requested: Iterable[Any]) -> list[Any]:
-    """Return one `SeatIn` or `DoorSeatIn` per person.
+    """Return one `TicketIn` or `DoorTicketIn` per person.
 
     A ticket with `joins_group` fills a vacancy in the last group of its type, if any. An oversized order is
     truncated to one above the limit, so that the rules still refuse it.
     """
     tickets, vacant_indexes = list[Any](), dict[str, list[int]]()
     for ticket in requested:
-        if ticket.joins_group and vacant_indexes.get(ticket.category):
-            index = vacant_indexes[ticket.category].pop(0)
+        if ticket.joins_group and vacant_indexes.get(ticket.ticket_type):
+            index = vacant_indexes[ticket.ticket_type].pop(0)
             tickets[index] = replace(ticket, slot=tickets[index].slot)
             continue
         tickets.append(ticket)
-        if extra_people := seat_count(spec, ticket.category) - 1:
-            vacant_indexes[ticket.category] = list(range(len(tickets), len(tickets) + extra_people))
+        if extra_people := item_count(spec, ticket.ticket_type) - 1:
+            vacant_indexes[ticket.ticket_type] = list(range(len(tickets), len(tickets) + extra_people))
             tickets += [
-                type(ticket)(ticket.category, slot=ticket.slot, joins_group=True) for _ in range(extra_people)
+                type(ticket)(ticket.ticket_type, slot=ticket.slot, joins_group=True)
+                for _ in range(extra_people)
             ]
-    return tickets[: limits.SEATS_PER_REGISTRATION_MAX + 1]
+    return tickets[: limits.TICKETS_PER_REGISTRATION_MAX + 1]

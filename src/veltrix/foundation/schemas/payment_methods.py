@@ -113,10 +113,12 @@ class PaymentIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 class QuantityDiscountBody(msgspec.Struct, forbid_unknown_fields=True):
     """An automatic discount for orders with several tickets. The most expensive tickets count first."""
 
-    min_tickets: Annotated[int, Meta(ge=2, le=limits.SEATS_PER_REGISTRATION_MAX)]
+    min_tickets: Annotated[int, Meta(ge=2, le=limits.TICKETS_PER_REGISTRATION_MAX)]
     percent: Annotated[int, Meta(ge=1, le=100)]
     all_tickets: bool = False
-    categories: Annotated[list[str], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    ticket_types: Annotated[list[str], Meta(max_length=limits.TICKET_TYPES_MAX)] = msgspec.field(
+        default_factory=list, name="categories"
+    )
 
 
 QuantityDiscounts = Annotated[list[QuantityDiscountBody], Meta(max_length=limits.QUANTITY_DISCOUNTS_MAX)]
@@ -209,7 +211,7 @@ def payment_out(terms: PaymentTerms | None) -> PaymentOut | None:
 
 def parse_discounts(bodies: Iterable[QuantityDiscountBody]) -> tuple[QuantityDiscount, ...]:
     return tuple(
-        QuantityDiscount(body.min_tickets, body.percent, body.all_tickets, tuple(body.categories))
+        QuantityDiscount(body.min_tickets, body.percent, body.all_tickets, tuple(body.ticket_types))
         for body in bodies
     )
 
@@ -219,7 +221,7 @@ def discounts_out(spec: EventSpec, shown: Container[str]) -> list[QuantityDiscou
     return [
         QuantityDiscountBody(discount.min_tickets, discount.percent, discount.all_tickets, keys)
         for discount in spec.quantity_discounts
-        if (keys := [key for key in discount.categories if key in shown]) or not discount.categories
+        if (keys := [key for key in discount.ticket_types if key in shown]) or not discount.ticket_types
     ]
 
 

@@ -1,7 +1,6 @@
 """Decrypts the personal data of registrations with keys from the vault (the key store).
 
-The `box` field of a registration or ticket holds its encrypted payload. Erasing a person destroys their keys,
-and their data then reads as None.
+Erasing a person destroys their keys, and their data then reads as None.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ async def decrypt_registrations(vault: Vault, registrations: Sequence[Registrati
     keys = await vault.keys(key_ids) if key_ids else {}
     return [
         PersonalData(
-            decrypt_or_log(registration.box, registration.event, keys),
-            registration.box.form_version,
+            decrypt_or_log(registration.payload, registration.event, keys),
+            registration.payload.form_version,
             {
-                ticket.number: decrypt_or_log(ticket.box, registration.event, keys)
-                for ticket in registration.seats
-                if ticket.box is not None
+                ticket.number: decrypt_or_log(ticket.payload, registration.event, keys)
+                for ticket in registration.items
+                if ticket.payload is not None
             },
         )
         for registration in registrations
@@ -47,7 +46,10 @@ async def decrypt_payloads(
 
 
 def personal_payloads(registration: Registration) -> list[EncryptedPayload]:
-    return [registration.box, *(ticket.box for ticket in registration.seats if ticket.box is not None)]
+    return [
+        registration.payload,
+        *(ticket.payload for ticket in registration.items if ticket.payload is not None),
+    ]
 
 
 def decrypt_or_log(payload: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:

@@ -1,5 +1,5 @@
 """The API bodies of a ticket type's price, its tax parts, and the terms of a pass (a ticket for several
-visits, `card` in the API).
+visits).
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain import limits
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.schemas.access_codes import Key
 from veltrix.foundation.schemas.payment_methods import TextOrString, TextOut
 
@@ -29,13 +30,14 @@ class TaxPartIn(msgspec.Struct, forbid_unknown_fields=True):
     tax_percent: Annotated[float, Meta(ge=0, le=100)] = 0.0
 
 
-class CardBody(msgspec.Struct, forbid_unknown_fields=True):
+@published_as("CardBody")
+class PassTermsBody(msgspec.Struct, forbid_unknown_fields=True):
     """Makes a ticket a pass for `visits` to occurrences of the event's series, valid for `months` after the
     purchase. Each visit takes a ticket of the category `ticket`."""
 
-    visits: Annotated[int, Meta(ge=1, le=limits.CARD_VISITS_MAX)]
-    months: Annotated[int, Meta(ge=1, le=limits.CARD_MONTHS_MAX)]
-    ticket: Key
+    visits: Annotated[int, Meta(ge=1, le=limits.PASS_VISITS_MAX)]
+    months: Annotated[int, Meta(ge=1, le=limits.PASS_MONTHS_MAX)]
+    visit_ticket_type: Key = msgspec.field(name="ticket")
 
 
 class TaxPartOut(msgspec.Struct):

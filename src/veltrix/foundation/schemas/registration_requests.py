@@ -1,7 +1,5 @@
 """The request bodies of registrations, and their validation.
 
-In the API, a `seat` is a ticket, a `category` a ticket type and a `spot` a reserved seat.
-
 The `check_` functions return or yield faults (errors in single fields) and do not raise. They reject only
 malformed or oversized bodies, and answers that do not fit the form. The processing service applies the
 business rules later.
@@ -28,6 +26,7 @@ from veltrix.domain.languages import tag_of
 from veltrix.domain.orders.registration import Arrangement, PaymentMethod
 from veltrix.formats.encoding.encryption import Answer, Attendee, Consent, Person
 from veltrix.formats.encoding.file_answers import file_name
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.formats.formatting.email_addresses import (
     InvalidAddress,
     accepted_email,
@@ -67,7 +66,7 @@ Metadata = Annotated[
 ]
 Line = Annotated[str, Meta(max_length=limits.INVOICE_LINE_MAX_CHARS)]
 CountryCode = Annotated[str, Meta(max_length=2, examples=["DE"])]
-SeatKey = Annotated[str, Meta(min_length=1, max_length=limits.SPOT_KEY_MAX_CHARS)]
+SeatKey = Annotated[str, Meta(min_length=1, max_length=limits.SEAT_KEY_MAX_CHARS)]
 TicketNumber = Annotated[int, Meta(ge=1, le=4_294_967_295)]
 FormVersion = Annotated[int, Meta(ge=1, le=1_000_000_000)]
 
@@ -90,16 +89,19 @@ class AttendeeIn(msgspec.Struct, forbid_unknown_fields=True):
 class TimedAddOnIn(msgspec.Struct, forbid_unknown_fields=True):
     """An add-on in a time slot."""
 
-    category: Key
+    ticket_type: Key = msgspec.field(name="category")
     slot: Key
 
 
-class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
+@published_as("SeatIn")
+class TicketIn(msgspec.Struct, forbid_unknown_fields=True):
     """One requested seat, with its add-ons. `price_minor` is the chosen price, if the category lets buyers
     choose, or the amount paid, if the organizer sends `paid` or `paid_elsewhere`; without it, today's price
     applies. `answers_later`: the attendee gives their name and answers through the ticket's own link."""
 
-    category: Annotated[str, Meta(min_length=1, max_length=64, examples=["std"])]
+    ticket_type: Annotated[str, Meta(min_length=1, max_length=64, examples=["std"])] = msgspec.field(
+        name="category"
+    )
     attendee: AttendeeIn | None = None
     answers: Answers | None = None
     addons: Annotated[list[Key], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] | UnsetType = UNSET
@@ -109,12 +111,12 @@ class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
     timed_addons: (
         Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
     ) = UNSET
-    spot: SeatKey | UnsetType = UNSET
+    seat: SeatKey | UnsetType = msgspec.field(default=UNSET, name="spot")
     joins_group: bool | UnsetType = UNSET
 
     def all_addons(self) -> list[tuple[str, str | None]]:
-        """Return the category and the slot of each add-on."""
-        timed = ((addon.category, addon.slot) for addon in self.timed_addons or ())
+        """Return the ticket type and the slot of each add-on."""
+        timed = ((addon.ticket_type, addon.slot) for addon in self.timed_addons or ())
         return [*((key, None) for key in self.addons or ()), *timed]
 
 
@@ -151,7 +153,9 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     and `mail`."""
 
     contact: Contact
-    seats: Annotated[list[SeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
+    tickets: Annotated[list[TicketIn], Meta(min_length=1, max_length=limits.TICKETS_PER_REGISTRATION_MAX)] = (
+        msgspec.field(name="seats")
+    )
     answers: Answers = {}
     form_version: FormVersion | None = None
     access_code: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
@@ -182,7 +186,7 @@ def check_register(body: RegisterBody, private_domains: Collection[str] = ()) ->
         faults.append(email_fault("/contact/email", invalid))
     if contact.locale is not None and tag_of(contact.locale) is None:
         faults.append(FieldFault("/contact/locale", "no_locale"))
-    for index, ticket in enumerate(body.seats):
+    for index, ticket in enumerate(body.tickets):
         if ticket.attendee is not None:
             faults.extend(check_attendee(f"/seats/{index}/attendee", ticket.attendee, private_domains))
         if ticket.answers:
@@ -450,15 +454,15 @@ def _text_answer_fault(kind: QuestionKind, answer: str) -> str:
 
 def person_of(body: RegisterBody, locale: str) -> Person:
     """Return the personal data of a registration, except its metadata."""
-    contact, tickets = body.contact, body.seats
+    contact, tickets = body.contact, body.tickets
     person = Person(
         contact.name.strip(), cleaned_email(contact.email), tag_of(contact.locale or "") or locale
     )
     for ticket in tickets:
         if ticket.attendee is not None and not person.attendees:
             person.attendees = [attendee_of(requested.attendee) for requested in tickets]
-        if ticket.answers and not person.seat_answers:
-            person.seat_answers = [requested.answers or None for requested in tickets]
+        if ticket.answers and not person.ticket_answers:
+            person.ticket_answers = [requested.answers or None for requested in tickets]
     person.answers = body.answers
     if body.consents:
         person.consents = consents_of(body.consents)
@@ -504,5 +508,5 @@ def move_answers_to_ticket(person: Person, form: Form) -> None:
     ticket_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
     ticket_answers = {key: answer for key, answer in person.answers.items() if key in ticket_keys}
     if ticket_answers:
-        person.seat_answers = [ticket_answers]
+        person.ticket_answers = [ticket_answers]
         person.answers = {key: answer for key, answer in person.answers.items() if key not in ticket_keys}

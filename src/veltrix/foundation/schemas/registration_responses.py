@@ -4,9 +4,8 @@
 the `restrict_` and `hide_` functions remove what the caller may not see. The docstrings of the bodies are
 published in the OpenAPI description.
 
-In the API, `seats` are tickets, a `category` is a ticket type, a `spot` is a reserved seat, a `card` is a
-pass for several visits, and `practice` means test mode. A decision is the recorded outcome of a command. The
-holder is the person who has the tickets now, and changes when tickets are transferred.
+A decision is the recorded outcome of a command. The holder is the person who has the tickets now, and changes
+when tickets are transferred.
 """
 
 from __future__ import annotations
@@ -46,6 +45,7 @@ from veltrix.domain.statement import (
 )
 from veltrix.formats.encoding.encryption import Answer, Person, PersonalData
 from veltrix.formats.encoding.file_answers import shown_answers
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.formats.encoding.wire import rfc3339
 from veltrix.foundation.web.problems import DecisionRef
 
@@ -75,7 +75,8 @@ class CheckInsOut(msgspec.Struct):
     time: str
 
 
-class SeatOut(msgspec.Struct):
+@published_as("SeatOut")
+class TicketOut(msgspec.Struct):
     """One seat of a registration. A confirmed one has its ticket code if you may see it.
 
     `addon_to` is the number of the ticket that an add-on belongs to; the ticket's code is valid for both. An
@@ -86,14 +87,14 @@ class SeatOut(msgspec.Struct):
     """
 
     number: int
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     price: Price
     status: str
     addon_to: int | UnsetType = UNSET
     # Whether the ticket was transferred to a new holder's own registration.
     passed_on: bool | UnsetType = UNSET
     waitlist_ahead: int | UnsetType = UNSET
-    ticket: str | UnsetType = UNSET
+    ticket_code: str | UnsetType = msgspec.field(default=UNSET, name="ticket")
     checked_in_at: str | UnsetType | None = UNSET
     check_ins: list[CheckInsOut] | UnsetType = UNSET
     attendee: AttendeeOut | UnsetType | None = UNSET
@@ -104,9 +105,9 @@ class SeatOut(msgspec.Struct):
     # The key of the ticket's time slot.
     slot: str | UnsetType = UNSET
     # The reserved seat, such as "Stalls/A/3".
-    spot: str | UnsetType = UNSET
+    seat: str | UnsetType = msgspec.field(default=UNSET, name="spot")
     # The requested seat, if the ticket got another one.
-    wished_spot: str | UnsetType = UNSET
+    wished_seat: str | UnsetType = msgspec.field(default=UNSET, name="wished_spot")
     # For an additional member of a group ticket, the number of the group's first ticket.
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
@@ -185,7 +186,8 @@ class BalanceOut(msgspec.Struct):
     test_minor: int | UnsetType = UNSET
 
 
-class CardLeft(msgspec.Struct):
+@published_as("CardLeft")
+class PassBalance(msgspec.Struct):
     """The visits of a pass, how many are left, and until when they are valid."""
 
     visits: int
@@ -212,7 +214,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     event: str
     status: str
     arrival: str
-    seats: list[SeatOut]
+    items: list[TicketOut] = msgspec.field(name="seats")
     hold_deadline: str | None
     waitlist_ahead: int | None
     version: int
@@ -221,7 +223,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     source: str | UnsetType = UNSET
     external_ref: str | UnsetType | None = UNSET
     erased: bool | UnsetType = UNSET
-    matching_seats: list[int] | UnsetType = UNSET
+    matching_tickets: list[int] | UnsetType = msgspec.field(default=UNSET, name="matching_seats")
     contact: ContactOut | UnsetType | None = UNSET
     answers: dict[str, Answer] | UnsetType = UNSET
     form_version: int | UnsetType = UNSET
@@ -230,8 +232,8 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     consents: list[ConsentOut] | UnsetType = UNSET
     order: str | UnsetType = UNSET
     payment: BalanceOut | UnsetType = UNSET
-    practice: bool | UnsetType = UNSET
-    card: CardLeft | UnsetType = UNSET
+    test_mode: bool | UnsetType = msgspec.field(default=UNSET, name="practice")
+    pass_state: PassBalance | UnsetType = msgspec.field(default=UNSET, name="card")
     booked_with: str | UnsetType = UNSET
     note: str | UnsetType = UNSET
     tags: list[str] | UnsetType = UNSET
@@ -254,7 +256,7 @@ class MissingAnswer(msgspec.Struct):
     """A required question without an answer."""
 
     question: str
-    seat: int | None
+    ticket_number: int | None = msgspec.field(name="seat")
 
 
 class RegistrationView(msgspec.Struct):
@@ -303,8 +305,8 @@ class CheckedIn(msgspec.Struct):
     """
 
     registration: str
-    seat: int
-    category: str
+    ticket_number: int = msgspec.field(name="seat")
+    ticket_type: str = msgspec.field(name="category")
     checked_in_at: str | None
     attendee: AttendeeOut | None
     decision: DecisionRef
@@ -312,7 +314,7 @@ class CheckedIn(msgspec.Struct):
     payment: BalanceOut | UnsetType = UNSET
     check_ins: list[CheckInsOut] | UnsetType = UNSET
     slots: list[str] | UnsetType = UNSET
-    spot: str | UnsetType = UNSET
+    seat: str | UnsetType = msgspec.field(default=UNSET, name="spot")
     unanswered: list[str] | UnsetType = UNSET
 
 
@@ -404,15 +406,15 @@ def registration_out(
         event=registration.event,
         status=registration.status,
         arrival=arrival_text(registration.arrival),
-        seats=[
-            _ticket_out(registration, ticket, signer if confirmed else None) for ticket in registration.seats
+        items=[
+            _ticket_out(registration, ticket, signer if confirmed else None) for ticket in registration.items
         ],
         hold_deadline=None if deadline is None else format_timestamp(deadline),
         overdue_since=format_timestamp(missed_ms) if (missed_ms := registration.overdue_since_ms) else UNSET,
         waitlist_ahead=waitlist_ahead,
         version=registration.version,
         decided_at=format_timestamp(registration.decided_ms),
-        practice=registration.is_test_mode or UNSET,
+        test_mode=registration.is_test_mode or UNSET,
         needs_mail_code=needs_mail_code(registration) or UNSET,
         entry=UNSET
         if entry is UNSET
@@ -420,18 +422,18 @@ def registration_out(
     )
 
 
-def _ticket_out(registration: Registration, ticket: Ticket, signer: Signer | None) -> SeatOut:
-    body = SeatOut(
+def _ticket_out(registration: Registration, ticket: Ticket, signer: Signer | None) -> TicketOut:
+    body = TicketOut(
         ticket.number,
-        ticket.category,
+        ticket.ticket_type,
         Price(ticket.price_minor, ticket.currency),
         _ACTIVE if ticket.active else _CANCELLED,
         slot=ticket.slot,
         part_of=ticket.part_of,
         donation=ticket.donation,
     )
-    if ticket.spot is not UNSET and registration.seat_of(ticket):
-        body.spot, body.wished_spot = ticket.spot, ticket.wished_spot
+    if ticket.seat is not UNSET and registration.seat_of(ticket):
+        body.seat, body.wished_seat = ticket.seat, ticket.wished_seat
     if ticket.arranged is not UNSET:
         body.arrangement = ticket.arranged.kind
     if ticket.passed_on is not UNSET:
@@ -442,7 +444,7 @@ def _ticket_out(registration: Registration, ticket: Ticket, signer: Signer | Non
             body.status = _ADDON_STATUS.get(ticket.addon.status, _ACTIVE)
     elif signer is not None and ticket.active and ticket.admits and not ticket.is_transferred:
         # The signed QR code covers the holder version, so a transfer invalidates it.
-        body.ticket = signer.ticket(registration.event, ticket.number, ticket.holder)
+        body.ticket_code = signer.ticket_code(registration.event, ticket.number, ticket.holder)
     return body
 
 
@@ -461,10 +463,10 @@ def attendee_out(registration: Registration, index: int, personal_data: Personal
 
     Return None if that person was erased.
     """
-    number = registration.seats[index].number
+    number = registration.items[index].number
     person = personal_data.person
-    if number in personal_data.seats:
-        holder = personal_data.seats[number]
+    if number in personal_data.tickets:
+        holder = personal_data.tickets[number]
         return None if holder is None else AttendeeOut(holder.name, holder.email)
     if person is None:
         return None
@@ -474,18 +476,18 @@ def attendee_out(registration: Registration, index: int, personal_data: Personal
 
 def opening_balance_out(registration: Registration) -> BalanceOut | UnsetType:
     """The balance of a new registration."""
-    if registration.payment is UNSET or not registration.seats:
+    if registration.payment is UNSET or not registration.items:
         return UNSET
     total_minor, paid_minor = recorded_amounts(registration)
     due_minor = total_minor - paid_minor
     method = registration.payment.method.value
-    currency = registration.seats[0].currency
+    currency = registration.items[0].currency
     return BalanceOut(method, currency, total_minor, paid_minor, due_minor, payment_reference(registration))
 
 
 def balance_out(registration: Registration, statement: Statement) -> BalanceOut | UnsetType:
     """Return the registration's balance, or `UNSET` if the event had no payment terms when it was made."""
-    if registration.payment is UNSET or not registration.seats:
+    if registration.payment is UNSET or not registration.items:
         return UNSET
     balance = BalanceOut(
         registration.payment.method.value,
@@ -560,7 +562,7 @@ def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
 
 def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
     """Add the waitlist position of each waiting add-on; `addons_ahead` is by ticket number."""
-    for ticket in body.seats if addons_ahead else ():
+    for ticket in body.items if addons_ahead else ():
         ticket.waitlist_ahead = addons_ahead.get(ticket.number, UNSET)
 
 
@@ -575,15 +577,17 @@ def add_details(
         body.hold_deadline = format_timestamp(min(registration.hold_deadline_ms, spec.effective_end_ms()))
     if spec is not None and pass_terms_of(spec, registration):
         until = format_timestamp(valid_until_ms(spec, registration))
-        body.card = CardLeft(total_visits(spec, registration), visits_left(spec, registration), until)
+        body.pass_state = PassBalance(
+            total_visits(spec, registration), visits_left(spec, registration), until
+        )
     if spec is not None and (hall := hall_of(spec)):
         body.seated_apart = len(hall.groups(registration.reserved_seats().values())) > 1
     if registration.visit is not UNSET:
-        body.booked_with = registration.visit.card
+        body.booked_with = registration.visit.pass_id
     body.changed_at = format_timestamp(registration.changed_ms)
     body.source = registration.source.value
     body.external_ref = registration.external_ref
-    for ticket_body, ticket in zip(body.seats, registration.seats, strict=True):
+    for ticket_body, ticket in zip(body.items, registration.items, strict=True):
         ticket_body.checked_in_at = (
             None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
         )
@@ -595,26 +599,26 @@ def add_attendees(body: RegistrationOut, personal_data: PersonalData) -> None:
     """Add attendees and their answers."""
     person = personal_data.person
     attendees: dict[int, AttendeeOut | None] = {}
-    for index, ticket_body in enumerate(body.seats):
+    for index, ticket_body in enumerate(body.items):
         if ticket_body.addon_to is not UNSET:
             ticket_body.attendee, ticket_body.answers = attendees.get(ticket_body.addon_to), {}
             continue
-        if ticket_body.number in personal_data.seats:
-            holder = personal_data.seats[ticket_body.number]
+        if ticket_body.number in personal_data.tickets:
+            holder = personal_data.tickets[ticket_body.number]
             ticket_body.attendee = None if holder is None else AttendeeOut(holder.name, holder.email)
             ticket_body.answers = {} if holder is None else shown_answers(holder.answers)
             attendees[ticket_body.number] = ticket_body.attendee
             continue
         attendee = person.attendees[index] if person is not None and index < len(person.attendees) else None
         ticket_body.attendee = None if attendee is None else AttendeeOut(attendee.name, attendee.email)
-        ticket_answers = person.seat_answers if person is not None else []
+        ticket_answers = person.ticket_answers if person is not None else []
         ticket_body.answers = shown_answers(ticket_answers[index] if index < len(ticket_answers) else None)
         attendees[ticket_body.number] = ticket_body.attendee
 
 
 def restrict_to_ticket(body: RegistrationOut, number: int) -> None:
     """Leave only this ticket and its add-ons. Payments are between the contact and the organizer."""
-    body.seats = [ticket for ticket in body.seats if number in (ticket.number, ticket.addon_to)]
+    body.items = [ticket for ticket in body.items if number in (ticket.number, ticket.addon_to)]
     body.payment = UNSET
     if body.external_ref is not UNSET:
         body.external_ref = None
@@ -623,7 +627,7 @@ def restrict_to_ticket(body: RegistrationOut, number: int) -> None:
 def restrict_to_attendee(body: RegistrationOut, number: int, personal_data: PersonalData) -> None:
     """For the link of a single ticket: show only this ticket, its add-ons and its attendee's data."""
     restrict_to_ticket(body, number)
-    holder = personal_data.seats.get(number)
+    holder = personal_data.tickets.get(number)
     body.contact = contact_out(holder)
     body.erased = holder is None
     body.answers = {} if holder is None else shown_answers(holder.answers)
@@ -635,16 +639,16 @@ def restrict_to_attendee(body: RegistrationOut, number: int, personal_data: Pers
 def is_missing_details(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
     """Return whether the ticket at `index` lacks a required attendee name or answer.
 
-    The registration's first ticket and tickets with their own encrypted personal data (`box`) are exempt.
+    The registration's first ticket and tickets with their own encrypted personal data are exempt.
     """
-    ticket = registration.seats[index]
+    ticket = registration.items[index]
     tickets = registration.tickets()
-    if ticket.box is not None or ticket not in tickets or registration.place_of(ticket.number) == 1:
+    if ticket.payload is not None or ticket not in tickets or registration.place_of(ticket.number) == 1:
         return False
     has_name = index < len(person.attendees) and person.attendees[index] is not None
     if (spec.attendee_names or registration.invitation) and not has_name and len(tickets) > 1:
         return True
-    answers = (person.seat_answers[index] if index < len(person.seat_answers) else None) or {}
+    answers = (person.ticket_answers[index] if index < len(person.ticket_answers) else None) or {}
     ticket_types = registration.ticket_types_of(ticket.number)
     skipped = skipped_questions(spec.form.questions, answers)
     return any(
@@ -659,9 +663,9 @@ def hide_other_attendees(
 ) -> None:
     """For requests with the contact's link: hide the answers of attendees who have their own link, and also
     the e-mail address of the new holder of a transferred ticket."""
-    transferred = {ticket.number for ticket in registration.seats if ticket.is_transferred}
-    for ticket_body in body.seats:
-        if ticket_body.number in personal_data.seats:
+    transferred = {ticket.number for ticket in registration.items if ticket.is_transferred}
+    for ticket_body in body.items:
+        if ticket_body.number in personal_data.tickets:
             ticket_body.answers = {}
             if isinstance(ticket_body.attendee, AttendeeOut) and ticket_body.number in transferred:
                 ticket_body.attendee.email = None
@@ -669,8 +673,8 @@ def hide_other_attendees(
 
 def hide_former_tickets(body: RegistrationOut, registration: Registration) -> None:
     """Remove the tickets that had ended before the present holder received the registration."""
-    former = {ticket.number for ticket in registration.seats if ticket.is_of_former_holder}
-    body.seats = [ticket for ticket in body.seats if ticket.number not in former]
+    former = {ticket.number for ticket in registration.items if ticket.is_of_former_holder}
+    body.items = [ticket for ticket in body.items if ticket.number not in former]
 
 
 def contact_out(person: Person | None) -> ContactOut | None:

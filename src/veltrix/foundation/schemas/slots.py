@@ -46,7 +46,7 @@ class SlotBooking(msgspec.Struct):
 
     slot: str
     registration: str
-    seat: int  # the number of the ticket or add-on
+    ticket_number: int = msgspec.field(name="seat")  # the number of the ticket or add-on
     name: str | None  # the attendee's name
     waiting: bool
     checked_in: bool

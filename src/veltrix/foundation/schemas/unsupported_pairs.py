@@ -1,7 +1,7 @@
 """Finds pairs of event features that the business rules accept but that do not work together.
 
 The organizer's console refuses to add such a pair. The API still accepts it and stored events keep it, but
-the organizer gets a warning and a task. A `hall` is a seating plan, and `categories` are ticket types.
+the organizer gets a warning and a task. A `hall` is a seating plan.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ def _prorates_entry_times(spec: EventSpec) -> bool:
     """
     if not spec.prorated:
         return False
-    timed_type_keys = {key for row in spec.slot_rows for key in row.categories}
+    timed_type_keys = {key for row in spec.slot_rows for key in row.ticket_types}
     return any(
         sum(spec.day_admits(day.key, (ticket_type.key,)) for day in spec.days) > 1
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.key in timed_type_keys and ticket_type.addon_to is None
     )
 
@@ -42,7 +42,7 @@ def _hall_pairs(spec: EventSpec) -> list[FieldFault]:
     if not spec.has_own_schedules or (hall := hall_of(spec)) is None:
         return []
     areas = [
-        [ticket_type for ticket_type in spec.categories if pool in ticket_type.pools]
+        [ticket_type for ticket_type in spec.ticket_types if pool in ticket_type.pools]
         for pool in hall.capacities
     ]
     checks = {"hall_with_day_tickets": _have_separate_days, "hall_with_slots": _have_several_slots}
@@ -70,7 +70,8 @@ def _have_several_slots(spec: EventSpec, ticket_types: Sequence[TicketType]) -> 
         row.count
         for row in spec.slot_rows
         if any(
-            ticket_type.key in row.categories or ticket_type.valid_days == () for ticket_type in ticket_types
+            ticket_type.key in row.ticket_types or ticket_type.valid_days == ()
+            for ticket_type in ticket_types
         )
     )
     return sum(counts) > 1

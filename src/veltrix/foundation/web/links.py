@@ -46,7 +46,7 @@ class TicketClaim(NamedTuple):
 class ScannedTicket(NamedTuple):
     """The content of a scanned QR code: a ticket code, and the id of its event if the QR code is a URL."""
 
-    ticket: str
+    ticket_code: str
     event: str = ""
 
 
@@ -110,12 +110,12 @@ class Links:
         """The URL of a draft event's preview."""
         return f"{self.base_url}/preview/{preview}"
 
-    def ticket_page(self, event: str, ticket: str) -> str:
+    def ticket_page(self, event: str, ticket_code: str) -> str:
         """The URL in a ticket's QR code. It shows only the event and the ticket."""
-        return ticket_url(self.base_url, event, ticket)
+        return ticket_url(self.base_url, event, ticket_code)
 
-    def ticket_qr_code(self, event: str, ticket: str) -> QrCode:
-        return ticket_qr_code(self.base_url, event, ticket)
+    def ticket_qr_code(self, event: str, ticket_code: str) -> QrCode:
+        return ticket_qr_code(self.base_url, event, ticket_code)
 
     def verify_link(
         self, link: Link, holders: Iterable[int] = range(1, HOLDER_VERSIONS_TRIED + 1)
@@ -136,7 +136,7 @@ class Links:
         for first_version in first_versions:
             for holder in range(first_version, first_version + HOLDER_VERSIONS_TRIED):
                 if self.signer.verify_ticket(ticket, event, holder):
-                    return TicketClaim(ticket.seat, holder)
+                    return TicketClaim(ticket.ticket_number, holder)
         return None
 
     def fingerprint(self, content: bytes) -> str:

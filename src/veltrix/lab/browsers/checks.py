@@ -1,7 +1,7 @@
 """Compares what the simulated visitors of a load test saw with the ledger (the server's stored orders).
 
-Also converts their orders into `Attempt`s for the checks in `lab.invariants`. `categories` are ticket types,
-and `rules.exclusive` means that only this load test ordered tickets for the event.
+Also converts their orders into `Attempt`s for the checks in `lab.invariants`. `rules.exclusive` means that
+only this load test ordered tickets for the event.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def attempts_of(
         elif visit.result in RESULTS_WITH_ORDER and row is not None:
             partition, _, offset = row.arrival.partition(".")
             answer = Answer(
-                int(partition), int(offset), row.id, _STATUS[visit.result], row.arrival, row.seats
+                int(partition), int(offset), row.id, _STATUS[visit.result], row.arrival, row.items
             )
             outcome = Outcome.ACCEPTED
             status = 200
@@ -116,14 +116,16 @@ def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[st
     )
 
     def has_room(ticket_types: Sequence[str]) -> bool:
-        needed_seats = Counter(pool for ticket_type in ticket_types for pool in rules.categories[ticket_type])
+        needed_seats = Counter(
+            pool for ticket_type in ticket_types for pool in rules.ticket_types[ticket_type]
+        )
         if all(seats <= free_seats[pool] for pool, seats in needed_seats.items()) and not waitlisted_count:
             return True
         return waitlisted_count < (rules.waitlist or 0) and all(
             rules.capacities[pool] >= needed_seats[pool] for pool in needed_seats
         )
 
-    has_any_room = any(has_room([ticket_type]) for ticket_type in rules.categories)
+    has_any_room = any(has_room([ticket_type]) for ticket_type in rules.ticket_types)
     for visit in visits:
         if visit.result is Result.SOLD_OUT and (has_any_room or visit.seen_ns < last_accepted_ns):
             yield "the page said “sold out” while there was room"

@@ -183,7 +183,7 @@ def _arrivals_ns(options: BrowserOptions) -> list[int]:
 def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) -> list[Visit]:
     random = Random(f"{options.load.seed}/people")  # noqa: S311 - reproducible test data
     weights = options.load.mix.party_weights
-    ticket_types = [list(event.rules.categories) for event in events]
+    ticket_types = [list(event.rules.ticket_types) for event in events]
     visits = []
     for number, party_size in enumerate(random.choices(range(1, len(weights) + 1), weights, k=count)):
         event = events[number % len(events)]

@@ -13,10 +13,11 @@ import secrets
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import astuple, dataclass, fields, replace
+from dataclasses import astuple, dataclass, fields
 from typing import Any, Final
 
 from veltrix.app.process import raise_file_limit
+from veltrix.domain.values import replace
 from veltrix.features.planning.inputs import Cost, Costs, Tls
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, cpu_s_of_request, expected_mail_count
@@ -41,7 +42,7 @@ _ONLINE_PAYERS_MAX: Final = 8  # more would hit the payment provider's rate limi
 _ENOUGH_SEATS: Final = 100_000
 _SERVER_PROCESS_COUNT: Final = 2
 _SOCKET_BYTES: Final = 5_000  # kernel memory per socket, which a process's memory use does not include
-_SEATS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
+_TICKETS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
 """The ratio of capacity to visitors in each rush, from heavily oversubscribed to half empty."""
 _PAID_EVENT_COUNT: Final = 8
 _BUSY_SHARE: Final = 0.95  # even a saturated process waits for the others now and then
@@ -163,8 +164,8 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
     The extra cost of paid events is attributed to `renderings`.
     """
 
-    async def rush(payment: Payment, events: int, seats_per_person: float) -> tuple[Cost, Cost]:
-        sale_options = replace(load, capacity=math.ceil(seats_per_person * load.registrants / events))
+    async def rush(payment: Payment, events: int, tickets_per_person: float) -> tuple[Cost, Cost]:
+        sale_options = replace(load, capacity=math.ceil(tickets_per_person * load.registrants / events))
         meter = Meter(usage.processes, platform.spool, _TIMEOUT_S)
         options = BrowserOptions(load=sale_options, payment=payment, events=events, reloads=_RELOAD_SHARE)
         crowd = await _create_crowd(platform, options, recorder=None)
@@ -174,11 +175,13 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
         await meter.cpu_s(expected_mail_count(crowd.visits))  # called only to wait for the mails
         return measured, _sum_of_steps(costs, crowd, payment)
 
-    free_rushes = [await rush(Payment.FREE, events=1, seats_per_person=seats) for seats in _SEATS_PER_PERSON]
+    free_rushes = [
+        await rush(Payment.FREE, events=1, tickets_per_person=seats) for seats in _TICKETS_PER_PERSON
+    ]
     measured_total, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
     http_factor = measured_total.http_s / expected.http_s
     generator_factor = measured_total.generator_s / expected.generator_s
-    measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _SEATS_PER_PERSON[1])
+    measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _TICKETS_PER_PERSON[1])
     renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _PAID_EVENT_COUNT)
     scaled: dict[str, Any] = {
         field.name: replace(

@@ -1,8 +1,7 @@
 """Checks the rules of admission: approvals, invitations, the organizer's guests and limits on unpaid tickets.
 
 The checks replay the facts of a test run and yield a message per violation. `before` and `after` are a
-registration's states around one fact, and a notice is a queued notification. In stored fields, `seats` are
-tickets and `category` is a ticket type.
+registration's states around one fact, and a notice is a queued notification.
 """
 
 from __future__ import annotations
@@ -108,11 +107,15 @@ def _approvals(spec: EventSpec, registration: Registration | None) -> set[tuple[
     """Return the required approvals as (person, ticket number, ticket type or "" if event-wide)."""
     if registration is None or registration.status not in _ADMITTED:
         return set()
-    approval_types = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_approval}
+    approval_types = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.needs_approval}
     return {
-        (registration.person, ticket.number, ticket.category if ticket.category in approval_types else "")
+        (
+            registration.person,
+            ticket.number,
+            ticket.ticket_type if ticket.ticket_type in approval_types else "",
+        )
         for ticket in registration.tickets()
-        if spec.needs_approval or ticket.category in approval_types
+        if spec.needs_approval or ticket.ticket_type in approval_types
     }
 
 
@@ -127,7 +130,7 @@ def _check_invitation(
         return
     registration_ids = state.registrations_by_invitation[after.invitation]
     registration_ids.discard(after.id)
-    if after.status in ACTIVE or any(ticket.passed_on for ticket in after.seats):
+    if after.status in ACTIVE or any(ticket.passed_on for ticket in after.items):
         if registration_ids:
             yield f"invitation {after.invitation} is also used by {min(registration_ids)}"
         registration_ids.add(after.id)

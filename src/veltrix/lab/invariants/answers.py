@@ -3,7 +3,7 @@
 An `Answer` is the server's decision to accept or refuse a command. A request without an answer may or may not
 have taken effect, so nothing is concluded from it. Commands must be decided in the order of their log offsets
 (arrival numbers). The ledger is the export of all registrations after the run, and a pool is a capacity that
-ticket types share. `seats` fields hold tickets, and `category` is a ticket type.
+ticket types share.
 """
 
 from __future__ import annotations
@@ -103,8 +103,8 @@ def oversold_in_answers(history: History) -> Iterator[str]:
     for command in history.commands.values():
         answer = command.answer
         if answer is not None and answer.status == "confirmed" and answer.registration not in maybe_cancelled:
-            for ticket in answer.seats:
-                confirmed.update(rules.categories.get(ticket.category, ()) if ticket.active else ())
+            for ticket in answer.items:
+                confirmed.update(rules.ticket_types.get(ticket.ticket_type, ()) if ticket.active else ())
     for pool, capacity in rules.capacities.items():
         if confirmed[pool] > capacity:
             yield f"pool {pool}: {confirmed[pool]:,} seats were confirmed in answers, {capacity:,} exist"
@@ -125,8 +125,8 @@ def wrong_pool_counts(history: History) -> Iterator[str]:
 def _taken_seats(history: History) -> Counter[str]:
     taken: Counter[str] = Counter()
     for row in history.ledger or ():
-        for ticket in row.seats if row.status in _SEATED else ():
-            taken.update(history.rules.categories.get(ticket.category, ()) if ticket.active else ())
+        for ticket in row.items if row.status in _SEATED else ():
+            taken.update(history.rules.ticket_types.get(ticket.ticket_type, ()) if ticket.active else ())
     return taken
 
 
@@ -188,11 +188,11 @@ def _canonical_address(email: str) -> str:
 def duplicate_ticket_numbers(history: History) -> Iterator[str]:
     """Check that each ticket number belongs to one registration."""
     owner: dict[int, str] = {}
-    claims = [(row.id, row.seats) for row in history.ledger or ()]
+    claims = [(row.id, row.items) for row in history.ledger or ()]
     for command in history.commands.values():
         decided = command.decided_attempt
         if decided is not None and decided.answer is not None and command.first.kind in _REGISTRATION_KINDS:
-            claims.append((decided.answer.registration, decided.answer.seats))
+            claims.append((decided.answer.registration, decided.answer.items))
     for registration, tickets in claims:
         for ticket in tickets:
             other = owner.setdefault(ticket.number, registration)
@@ -235,9 +235,9 @@ def _compare_with_export(
         yield f"{row.id}: registered by {_describe_sender(attempt)}, exported as {row.name} <{row.email}>"
     if row.arrival != answer.arrival:
         yield f"{row.id}: answered with arrival {answer.arrival}, exported with {row.arrival}"
-    if sorted(ticket.category for ticket in row.seats) != sorted(attempt.categories):
-        yield f"{row.id}: asked for {', '.join(attempt.categories)}, exported with other categories"
-    if answer.seats and {ticket.number for ticket in row.seats} != {ticket.number for ticket in answer.seats}:
+    if sorted(ticket.ticket_type for ticket in row.items) != sorted(attempt.ticket_types):
+        yield f"{row.id}: asked for {', '.join(attempt.ticket_types)}, exported with other categories"
+    if answer.items and {ticket.number for ticket in row.items} != {ticket.number for ticket in answer.items}:
         yield f"{row.id}: answered with other seats than it was exported with"
     possible = set(_POSSIBLE_LATER_STATUSES.get(answer.status, {answer.status}))
     if any(cancel.answer is not None and not cancel.answer.refusal for cancel in cancels):
@@ -309,7 +309,7 @@ def unfair_results(history: History) -> Iterator[str]:
     first_waiting: dict[tuple[str, ...], Attempt] = {}
     for offset, attempt in by_offset:
         answer = attempt.answer
-        ticket_types = tuple(sorted(attempt.categories))
+        ticket_types = tuple(sorted(attempt.ticket_types))
         assert answer is not None
         if attempt.kind is Kind.CANCEL:
             worst_results.clear()

@@ -4,8 +4,7 @@ A model replays the facts and recomputes the usage of each pool, a capacity that
 independent of the decider, the production code that accepts orders, so that it can reveal the decider's bugs.
 
 A seat is one unit of a pool's capacity, a party is the people of one registration, and its "need" is the
-seats that it takes from each pool. `before` and `after` are a registration's states around one fact. The
-stored field `registration.seats` holds tickets.
+seats that it takes from each pool. `before` and `after` are a registration's states around one fact.
 """
 
 from __future__ import annotations
@@ -67,11 +66,11 @@ _ENDING_TRANSITIONS: Final = {
     FactKind.REGISTRATION_DECLINED: (frozenset({_APPLIED}), RegistrationStatus.DECLINED),
     FactKind.REGISTRATION_DELETED: (frozenset(RegistrationStatus), RegistrationStatus.DELETED),
 }
-_CHECK_IN_FACTS: Final = frozenset({FactKind.SEAT_CHECKED_IN, FactKind.SEAT_CHECK_IN_UNDONE})
+_CHECK_IN_FACTS: Final = frozenset({FactKind.TICKET_CHECKED_IN, FactKind.TICKET_CHECK_IN_UNDONE})
 _SEAT_FREEING_FACTS: Final = frozenset(
     {
         *_ENDING_TRANSITIONS,
-        FactKind.REGISTRATION_SEAT_CANCELLED,
+        FactKind.REGISTRATION_TICKET_CANCELLED,
         FactKind.REGISTRATION_MOVED,
         FactKind.ADDON_EXPIRED,
         FactKind.EVENT_CHANGED,
@@ -121,21 +120,21 @@ class _EventModel:
         self.event = event
         self.capacity = {pool.key: pool.capacity for pool in event.spec.pools} | slot_capacities(event.spec)
         self.pools_by_ticket_type = {
-            ticket_type.key: ticket_type.pools for ticket_type in event.spec.categories
+            ticket_type.key: ticket_type.pools for ticket_type in event.spec.ticket_types
         }
         for pool, seats in self.capacity.items():
             self.ceiling[pool] = max(seats, self.taken.setdefault(pool, 0))
 
     def need(self, registration: Registration) -> _Need:
         """Return what a registration takes from each pool, without add-ons that wait."""
-        return self.need_of([ticket for ticket in registration.seats if _uses_capacity(ticket)])
+        return self.need_of([ticket for ticket in registration.items if _uses_capacity(ticket)])
 
     def need_of(self, tickets: Iterable[Ticket]) -> _Need:
         """Return how many seats these tickets take from each pool."""
         need: _Need = {}
         for ticket in tickets:
             for pool in (
-                *self.pools_by_ticket_type.get(ticket.category, ()),
+                *self.pools_by_ticket_type.get(ticket.ticket_type, ()),
                 *((ticket.slot,) if ticket.slot else ()),
             ):
                 need[pool] = need.get(pool, 0) + 1
@@ -390,13 +389,13 @@ def _check_check_in(fact: Fact, before: Registration, after: Registration) -> It
     """Check that a check-in raises the ticket's count by one, and that an undo lowers it."""
     if before.status is not _CONFIRMED:
         yield f"a ticket of a {before.status} registration was scanned"
-    for old, new in zip(before.seats, after.seats, strict=True):
+    for old, new in zip(before.items, after.items, strict=True):
         old_count, new_count = _check_ins(old), _check_ins(new)
-        if old.number != fact.seat:
+        if old.number != fact.ticket_number:
             continue
-        if fact.kind is FactKind.SEAT_CHECKED_IN and new_count != old_count + 1:
+        if fact.kind is FactKind.TICKET_CHECKED_IN and new_count != old_count + 1:
             yield f"seat {old.number} was already in"
-        if fact.kind is FactKind.SEAT_CHECK_IN_UNDONE and new_count >= old_count:
+        if fact.kind is FactKind.TICKET_CHECK_IN_UNDONE and new_count >= old_count:
             yield f"seat {old.number} was already out"
 
 
@@ -407,7 +406,7 @@ def _check_ins(ticket: Ticket) -> int:
 
 def _check_check_in_limits(model: _EventModel, fact: Fact, after: Registration) -> Iterator[str]:
     """Check that nobody comes in more often than a check-in list allows."""
-    for ticket in after.seats if fact.kind is FactKind.SEAT_CHECKED_IN else ():
+    for ticket in after.items if fact.kind is FactKind.TICKET_CHECKED_IN else ():
         for visits in ticket.visits or ():
             check_in_list = model.event.spec.check_in_list(visits.list_key)
             if any(row.key == visits.list_key for row in model.event.spec.slot_rows):
@@ -454,7 +453,7 @@ def _check_seat_priority(
         return
     if model.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         yield f"is promoted in an event that is {model.event.status}"
-    addon = next((ticket.addon for ticket in after.seats if ticket.number == fact.seat), UNSET)
+    addon = next((ticket.addon for ticket in after.items if ticket.number == fact.ticket_number), UNSET)
     arrival = after.arrival if addon is UNSET else addon.arrival
     if addon is UNSET:
         need = model.need_of(after.tickets())  # a party waits without its add-ons
@@ -500,7 +499,7 @@ def _apply(
     model.waiting.pop(after.id, None)
     if after.status is _WAITLISTED:
         model.waiting[after.id] = _Waiter(after.id, after.arrival, need)
-    for ticket in after.seats:
+    for ticket in after.items:
         if ticket.addon is not UNSET:
             model.waiting.pop(ticket.number, None)
             if after.status in SEATED and ticket.active and ticket.addon.status is AddOnStatus.WAITING:

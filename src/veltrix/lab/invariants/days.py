@@ -150,9 +150,9 @@ def _wrong_reductions(
     course: _Course, day_keys: Sequence[str], before: Registration, after: Registration
 ) -> Iterator[str]:
     """Check the price reductions for the days, skipping tickets whose type changed in the same fact."""
-    ticket_types = {ticket.number: ticket.category for ticket in before.tickets()}
+    ticket_types = {ticket.number: ticket.ticket_type for ticket in before.tickets()}
     retyped_tickets = {
-        ticket.number for ticket in after.tickets() if ticket.category != ticket_types.get(ticket.number)
+        ticket.number for ticket in after.tickets() if ticket.ticket_type != ticket_types.get(ticket.number)
     }
     prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in retyped_tickets]
     paid_days = len(course.purchased_days[after.id]) - len(_refunded_days(before))

@@ -86,18 +86,18 @@ def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryLi
 
 def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping[str, Registration]) -> str:
     """Build the list file: free seats, seats taken outside the draw, and each entry's request, per pool."""
-    pools_of = {ticket_type.key: ticket_type.pools for ticket_type in spec.categories}
-    ticket_pools = {pool for ticket in spec.categories if ticket.addon_to is None for pool in ticket.pools}
+    pools_of = {ticket_type.key: ticket_type.pools for ticket_type in spec.ticket_types}
+    ticket_pools = {pool for ticket in spec.ticket_types if ticket.addon_to is None for pool in ticket.pools}
     capacities = Counter({pool.key: pool.capacity for pool in spec.pools if pool.key in ticket_pools})
     seated_tickets = [
-        ticket for order in orders if order.status in SEATED for ticket in order.seats if ticket.has_place
+        ticket for order in orders if order.status in SEATED for ticket in order.items if ticket.has_place
     ]
-    taken = Counter(pool for ticket in seated_tickets for pool in pools_of[ticket.category])
+    taken = Counter(pool for ticket in seated_tickets for pool in pools_of[ticket.ticket_type])
     rows = {"seats": capacities - taken, "outside": taken}
     for registration_id in sorted(entries, key=_entry_hash):
         tickets = entries[registration_id].tickets()
         rows[_entry_hash(registration_id).hex()] = Counter(
-            pool for ticket in tickets for pool in pools_of[ticket.category]
+            pool for ticket in tickets for pool in pools_of[ticket.ticket_type]
         )
     return "".join(
         f"{name} {','.join(str(row[pool]) for pool in capacities)}\n" for name, row in rows.items()
@@ -177,7 +177,7 @@ def check_winners(
 
 
 def _request(registration: Registration) -> tuple[str, ...]:
-    return registration.person, *(ticket.category for ticket in registration.tickets_and_donations())
+    return registration.person, *(ticket.ticket_type for ticket in registration.tickets_and_donations())
 
 
 def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:

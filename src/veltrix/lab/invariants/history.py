@@ -1,8 +1,7 @@
 """The recorded history of a test run, which the checks in `answers` and `model` examine.
 
 It consists of every request with its response, and the ledger: the export of all registrations after the run.
-A "decision" is the server's acceptance or refusal of a request; a 202 means that it is still pending. As in
-the API, `seats` fields hold tickets, and `category` is a ticket type.
+A "decision" is the server's acceptance or refusal of a request; a 202 means that it is still pending.
 """
 
 from __future__ import annotations
@@ -57,7 +56,7 @@ class ObservedTicket:
     """A ticket as shown in a response or in the export."""
 
     number: int
-    category: str
+    ticket_type: str
     active: bool = True
 
 
@@ -65,7 +64,7 @@ class ObservedTicket:
 class Answer:
     """A decision as the client read it. `refusal` is empty for accepted commands.
 
-    `offset` is the command's position in the log of `partition`; it defines who came first. `seats` is empty
+    `offset` is the command's position in the log of `partition`; it defines who came first. `items` is empty
     where an answer names none, as in the report of an import.
     """
 
@@ -74,7 +73,7 @@ class Answer:
     registration: str = ""
     status: str = ""
     arrival: str = ""
-    seats: tuple[ObservedTicket, ...] = ()
+    items: tuple[ObservedTicket, ...] = ()
     refusal: str = ""
 
     @property
@@ -94,7 +93,7 @@ class Attempt:
     """The Idempotency-Key."""
     email: str
     name: str
-    categories: tuple[str, ...]
+    ticket_types: tuple[str, ...]
     sent_ns: int
     outcome: Outcome
     received_ns: int | None = None
@@ -134,7 +133,7 @@ class EventRules:
 
     event: str
     capacities: Mapping[str, int]
-    categories: Mapping[str, tuple[str, ...]]
+    ticket_types: Mapping[str, tuple[str, ...]]
     """The pools (shared capacities) from which each ticket type takes a seat."""
     one_per_email: bool = False
     waitlist: int | None = None
@@ -156,7 +155,7 @@ class ExportedRegistration:
     id: str
     arrival: str
     status: str
-    seats: tuple[ObservedTicket, ...]
+    items: tuple[ObservedTicket, ...]
     email: str = ""
     name: str = ""
 
@@ -228,7 +227,7 @@ _NOT_FINAL: Final = {
 
 class _TicketBody(msgspec.Struct):
     number: int
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     status: str = "active"
 
 
@@ -236,7 +235,7 @@ class _Registration(msgspec.Struct):
     id: str
     status: str
     arrival: str = ""
-    seats: list[_TicketBody] = []
+    items: list[_TicketBody] = msgspec.field(default_factory=list, name="seats")
 
 
 class _Decision(msgspec.Struct):
@@ -294,7 +293,7 @@ def _accepted(registration: _Registration, decision: _Decision) -> Answer:
         registration.status,
         registration.arrival,
         tuple(
-            ObservedTicket(ticket.number, ticket.category, ticket.status == "active")
-            for ticket in registration.seats
+            ObservedTicket(ticket.number, ticket.ticket_type, ticket.status == "active")
+            for ticket in registration.items
         ),
     )

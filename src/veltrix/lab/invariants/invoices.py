@@ -1,8 +1,7 @@
 """Checks that invoices are numbered without gaps, never change, match the charges and list only sold tickets.
 
 The checks replay the facts of a test run and yield a message per violation. An order is all that one buyer is
-charged for, and may span several registrations, such as the dates of a course. `seats` holds a registration's
-tickets, or an invoice line's ticket numbers.
+charged for, and may span several registrations, such as the dates of a course.
 
 The "old rules" are versions 10 and earlier of the business rules. They stored no `account` on a registration,
 and split an invoice when a ticket was transferred. `Invoice.received` marks the recipient's part.
@@ -168,37 +167,39 @@ def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice,
         for invoice in earlier_invoices[-1:]
         if not invoice.cancels
         for line in invoice.lines
-        for number in line.seats
+        for number in line.ticket_numbers
     }
     sold = {
         ticket.number
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.fee_minor or ticket.passed_on or (registration.status in SEATED and ticket.has_place)
     }
     if registration.account is not UNSET and registration.status is not RegistrationStatus.EXPIRED:
-        sold |= {funds.seat for funds in registration.account.funds if funds.pot is Pot.UNDECIDED}
+        sold |= {funds.ticket_number for funds in registration.account.funds if funds.pot is Pot.UNDECIDED}
     new_lines = [
         line
         for invoice in (registration.invoices or ())[-1:]
         if not invoice.cancels
         for line in invoice.lines
     ]
-    ticket_numbers = {ticket.number for ticket in registration.seats}
+    ticket_numbers = {ticket.number for ticket in registration.items}
     for line in new_lines:
-        if not line.event and (unsold := ticket_numbers.intersection(line.seats) - sold - already_invoiced):
+        if not line.event and (
+            unsold := ticket_numbers.intersection(line.ticket_numbers) - sold - already_invoiced
+        ):
             yield f"{sorted(unsold)} are on a new invoice, and nobody has them"
 
 
 def _wrong_sum(registration: Registration) -> Iterator[str]:
     """Report an invoiced total that is below the price, or above both the price and the amount paid."""
-    if any(ticket.passed_on for ticket in registration.seats):
+    if any(ticket.passed_on for ticket in registration.items):
         return  # transferred tickets stay on the invoice, but count in another registration
-    ticket_numbers = {ticket.number for ticket in registration.seats}
+    ticket_numbers = {ticket.number for ticket in registration.items}
     invoiced_minor = sum(
-        (-1 if invoice.cancels else 1) * line.price_minor * len(line.seats)
+        (-1 if invoice.cancels else 1) * line.price_minor * len(line.ticket_numbers)
         for invoice in registration.invoices or ()
         for line in invoice.lines
-        if line.seats[0] in ticket_numbers
+        if line.ticket_numbers[0] in ticket_numbers
     )
     total_minor = registration.total_minor()
     paid_minor = _paid_minor(registration)

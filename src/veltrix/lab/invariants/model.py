@@ -144,8 +144,8 @@ def differences_from_model(history: History) -> Iterator[str]:
                 return
             continue
         need: Counter[str] = Counter()
-        for ticket_type in attempt.categories:
-            need.update(history.rules.categories[ticket_type])
+        for ticket_type in attempt.ticket_types:
+            need.update(history.rules.ticket_types[ticket_type])
         expected = model.decide(attempt.email, need)
         actual = answer.refusal or (_WAITLISTED if answer.status == _WAITLISTED else _SEATED)
         if actual != expected:

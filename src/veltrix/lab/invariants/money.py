@@ -2,8 +2,7 @@
 transferred ticket has one owner.
 
 The checks replay the facts of a test run. `before` and `after` are a registration's states around one fact. A
-registration's account divides its money into pots by purpose. In stored fields, `seats` are tickets and
-`kept_minor` is a cancellation fee.
+registration's account divides its money into pots by purpose. `kept_minor` is a cancellation fee.
 """
 
 from __future__ import annotations
@@ -154,7 +153,7 @@ def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registrat
     if before is None or state.events[numbered.fact.event].has_begun(numbered.log_time_ms):
         return ""
     price_minor = sum(
-        ticket.price_minor for ticket in before.seats if ticket.has_place and ticket.held_until_ms is None
+        ticket.price_minor for ticket in before.items if ticket.has_place and ticket.held_until_ms is None
     )
     refunds_minor = before.account.funds_minor(Pot.OWED, Pot.SENDING) if before.account else 0
     paid_minor = _paid_minor(before) - refunds_minor
@@ -192,7 +191,7 @@ def _check_refund_terms(state: _ReplayState, numbered: NumberedFact, before: Reg
         and numbered.log_time_ms < full_refund.until_ms
     ):
         percent = 100
-    for old_ticket, ticket in zip(before.seats, after.seats, strict=False):
+    for old_ticket, ticket in zip(before.items, after.items, strict=False):
         if ticket.kept_minor and old_ticket.kept_minor is UNSET:
             max_fee_minor = ticket.price_minor - ticket.price_minor * percent // 100
             if ticket.kept_minor > max_fee_minor:
@@ -213,11 +212,13 @@ def _check_transfer_owners(decision: list[Fact]) -> Iterator[str]:
         after, before = fact.registration, fact.previous
         if fact.kind is not FactKind.REGISTRATION_TRANSFERRED or after is None or before is None:
             continue
-        if fact.seat is None or before.status not in SEATED or fact.person == before.person:
+        if fact.ticket_number is None or before.status not in SEATED or fact.person == before.person:
             continue
-        kept = next((ticket for ticket in after.active_tickets() if ticket.number == fact.seat), None)
+        kept = next(
+            (ticket for ticket in after.active_tickets() if ticket.number == fact.ticket_number), None
+        )
         if kept and kept.person == fact.person and len(after.party_of(kept)) > 1:
             continue  # a group stays in one registration, so only the ticket's attendee changes
-        if kept or received_id(after.id, fact.seat) not in received:
+        if kept or received_id(after.id, fact.ticket_number) not in received:
             owner = "its giver" if kept else "nobody"
-            yield f"ticket {fact.seat} of {after.id} was passed on, and {owner} has it"
+            yield f"ticket {fact.ticket_number} of {after.id} was passed on, and {owner} has it"

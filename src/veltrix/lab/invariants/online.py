@@ -1,8 +1,8 @@
 """Checks online payments after a test run, by comparing the provider's records with the registrations.
 
 Everybody who paid must have a ticket or a refund, and nobody may have a priced ticket without paying. A
-rebooking moves a registration to another event of a series. In stored fields, `seats` are tickets,
-`kept_minor` is a cancellation fee, and `passed_on` marks a transferred ticket.
+rebooking moves a registration to another event of a series. `kept_minor` is a cancellation fee, and
+`passed_on` marks a transferred ticket.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def _was_rebooked(registration: Registration) -> bool:
     A simulation registers in the organizer's name only to rebook or to add a guest. A guest's ticket has
     special payment terms (`arranged`), such as "paid elsewhere".
     """
-    is_guest = any(ticket.arranged is not UNSET for ticket in registration.seats)
+    is_guest = any(ticket.arranged is not UNSET for ticket in registration.items)
     return registration.status in SEATED and registration.source is Source.ORGANIZER and not is_guest
 
 
@@ -167,12 +167,12 @@ def _withheld_refund_minor(registration: Registration) -> int:
     organizer refunds an offline payer, and not from another payer's card payment.
     """
     has_no_refund_decision = all(
-        ticket.kept_minor is ticket.promised_minor is UNSET for ticket in registration.seats
+        ticket.kept_minor is ticket.promised_minor is UNSET for ticket in registration.items
     )
     if registration.payment is UNSET or has_no_refund_decision:
         return 0
     retainable_minor = 0
-    for ticket in registration.seats:
+    for ticket in registration.items:
         retainable_minor += (ticket.downgrade_fee_minor or 0) + (ticket.downgrade_minor or 0)
         if ticket.passed_on is not True:
             max_retained_minor = ticket.price_minor - (ticket.promised_minor or 0)
@@ -193,7 +193,7 @@ def _owed_by_organizer(registration: Registration) -> int:
 
 
 def _has_no_cancellation_fee(registration: Registration) -> bool:
-    return not any(ticket.kept_minor for ticket in registration.seats if ticket.kept_minor is not UNSET)
+    return not any(ticket.kept_minor for ticket in registration.items if ticket.kept_minor is not UNSET)
 
 
 def _unpaid(
@@ -209,7 +209,7 @@ def _unpaid(
     transfer_sources = {
         received_id(registration.id, ticket.number): registration.id
         for registration in by_id.values()
-        for ticket in registration.seats
+        for ticket in registration.items
         if ticket.passed_on is True
     }
     for registration in by_id.values():
@@ -221,7 +221,7 @@ def _unpaid(
             continue
         price_minor = sum(
             ticket.price_minor
-            for ticket in registration.seats
+            for ticket in registration.items
             if ticket.has_place and ticket.held_until_ms is None and ticket.arranged is UNSET
         )
         paid_minor = payment.paid_minor

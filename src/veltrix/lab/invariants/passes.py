@@ -1,7 +1,7 @@
 """Checks multi-visit passes: nobody uses more visits than they bought, and each visit pays for one order.
 
-A pass is a registration whose stored field `card` lists the used visits. A registration that is paid with a
-pass has the field `visit`, in which `visit.card` is the pass's id. The check replays the facts of a test run.
+A pass is a registration whose `pass_state` lists the used visits. A registration that is paid with a pass has
+a `visit`. The check replays the facts of a test run.
 """
 
 from __future__ import annotations
@@ -32,8 +32,10 @@ def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if current is None:
             continue
         latest[current.id] = current
-        if current.card and len(current.card.uses) > (bought := total_visits(specs[current.event], current)):
-            yield f"{current.id}: {len(current.card.uses)} visits are used, and {bought} were bought"
+        if current.pass_state and len(current.pass_state.uses) > (
+            bought := total_visits(specs[current.event], current)
+        ):
+            yield f"{current.id}: {len(current.pass_state.uses)} visits are used, and {bought} were bought"
     orders_by_visit: dict[str, list[Registration]] = defaultdict(list)
     for registration in latest.values():
         if (
@@ -57,9 +59,9 @@ def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
         for registration in seated:
             assert registration.visit, "only registrations with a visit were collected"
             if not any(
-                registration.visit.card in pass_ids(visit_pass) for visit_pass in passes_by_visit[visit_id]
+                registration.visit.pass_id in pass_ids(visit_pass) for visit_pass in passes_by_visit[visit_id]
             ):
-                yield f"{registration.id}: the seat has no visit of {registration.visit.card}"
+                yield f"{registration.id}: the seat has no visit of {registration.visit.pass_id}"
         if len(passes_by_visit[visit_id]) > 1:
             yield f"{visit_id}: {len(passes_by_visit[visit_id])} passes pay for one visit"
         if len(seated) > 1:

@@ -5,8 +5,7 @@
 3. A ticket's seat changes only as a command requests.
 4. Requested seats are granted if all are free. Otherwise an order's seats are adjacent if possible.
 
-In stored fields, `spot` is a seat, `seats` are tickets and `category` is a ticket type. Only the seating plan
-parser is shared with the production code.
+Only the seating plan parser is shared with the production code.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ class ReservedSeatChecker:
         self._pool_by_seat = {key: seat.pool for key, seat in hall.seats.items() if seat.is_for_sale}
         self._pool_by_type = {
             ticket_type.key: pool
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
             for pool in ticket_type.pools
             if pool in hall.capacities
         }
@@ -48,7 +47,7 @@ class ReservedSeatChecker:
         elif fact.registration is not None:
             yield from self._apply_order(fact, fact.registration, command)
         for seat, ticket in self._ticket_by_seat.items():
-            if self._pool_by_seat.get(seat, "") != self._pool_by_type.get(ticket.category):
+            if self._pool_by_seat.get(seat, "") != self._pool_by_type.get(ticket.ticket_type):
                 yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
 
     def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
@@ -60,44 +59,49 @@ class ReservedSeatChecker:
 
     def _tickets(self, order: Registration | None) -> list[Ticket]:
         tickets = order.active_tickets() if order and order.status in SEATED else []
-        return [ticket for ticket in tickets if ticket.spot or ticket.category in self._pool_by_type]
+        return [ticket for ticket in tickets if ticket.seat or ticket.ticket_type in self._pool_by_type]
 
     def _apply_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
         """Check rules 1, 3 and 4 for a changed order, and record the seats that it now occupies."""
         before, self._orders[after.id] = self._orders.get(after.id), after
-        old_seats = {ticket.number: str(ticket.spot) for ticket in self._tickets(before)}
+        old_seats = {ticket.number: str(ticket.seat) for ticket in self._tickets(before)}
         tickets = self._tickets(after)
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
             # A transferred ticket must keep its seat.
             yield from self._check_choice(after, self._transferred_seats)
         elif before is None and isinstance(command, Register):
-            yield from self._check_choice(after, list(command.spots or ()))
+            yield from self._check_choice(after, list(command.seats or ()))
         elif before is not None and before.status not in SEATED:
             # The order had no seats, as on the waitlist, so its stored seats were only requests.
-            yield from self._check_choice(after, [ticket.spot for ticket in before.seats])
-        # `fact.seat` is the number of the ticket that the fact is about, if any.
-        self._transferred_seats = [old_seats.get(fact.seat or 0)]
+            yield from self._check_choice(after, [ticket.seat for ticket in before.items])
+        self._transferred_seats = [old_seats.get(fact.ticket_number or 0)]
         requested = (
-            dict(zip(command.seats, command.spots, strict=True)) if isinstance(command, ChangeSeats) else {}
+            dict(zip(command.ticket_numbers, command.seats, strict=True))
+            if isinstance(command, ChangeSeats)
+            else {}
         )
         for seat in old_seats.values():
             self._ticket_by_seat.pop(seat, None)
         for ticket in tickets:
             old_seat = old_seats.get(ticket.number, "")
-            is_same_price_area = self._pool_by_seat.get(old_seat) == self._pool_by_type.get(ticket.category)
-            if is_same_price_area and ticket.spot != requested.get(ticket.number, old_seat):
-                yield f"ticket {ticket.number} went from {old_seat} to {ticket.spot} unasked"
-            if self._ticket_by_seat.setdefault(str(ticket.spot), ticket) is not ticket:
-                yield f"spot {ticket.spot} has two tickets"
+            is_same_price_area = self._pool_by_seat.get(old_seat) == self._pool_by_type.get(
+                ticket.ticket_type
+            )
+            if is_same_price_area and ticket.seat != requested.get(ticket.number, old_seat):
+                yield f"ticket {ticket.number} went from {old_seat} to {ticket.seat} unasked"
+            if self._ticket_by_seat.setdefault(str(ticket.seat), ticket) is not ticket:
+                yield f"spot {ticket.seat} has two tickets"
 
     def _check_choice(self, order: Registration, requested_seats: list[object]) -> Iterator[str]:
         """Check rule 4 for an order that has just got its seats."""
         requested_by_ticket = {
-            ticket.number: seat for ticket, seat in zip(order.seats, requested_seats, strict=False) if seat
+            ticket.number: seat for ticket, seat in zip(order.items, requested_seats, strict=False) if seat
         }
         for pool in self._hall.capacities:
             party = [
-                ticket for ticket in self._tickets(order) if self._pool_by_type.get(ticket.category) == pool
+                ticket
+                for ticket in self._tickets(order)
+                if self._pool_by_type.get(ticket.ticket_type) == pool
             ]
             free = {
                 seat for seat in self._pool_by_seat if self._pool_by_seat[seat] == pool
@@ -108,10 +112,10 @@ class ReservedSeatChecker:
             # Requested seats (wishes) are binding if all of them are free and none is requested twice.
             if requested_in_pool and len(free.intersection(requested_in_pool)) == len(requested_in_pool):
                 if any(
-                    ticket.spot != requested_by_ticket.get(ticket.number, ticket.spot) for ticket in party
+                    ticket.seat != requested_by_ticket.get(ticket.number, ticket.seat) for ticket in party
                 ):
                     yield f"{order.id} did not get its free wishes"
-            elif self._longest_run([ticket.spot for ticket in party]) < len(party) <= self._longest_run(free):
+            elif self._longest_run([ticket.seat for ticket in party]) < len(party) <= self._longest_run(free):
                 yield f"{order.id} sits apart without need"
 
     def _longest_run(self, seats: Collection[object]) -> int:

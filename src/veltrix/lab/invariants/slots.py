@@ -1,8 +1,8 @@
 """Checks time slots, the bookable times within an event, against the facts of a test run.
 
 A slot row defines a sequence of slots, whose keys are `<row key>/<number>`. A swap moves a ticket to another
-slot. `before` and `after` are a registration's states around one fact, and `category` is a ticket type.
-`capacity.py` checks the slots' capacities and waitlists.
+slot. `before` and `after` are a registration's states around one fact. `capacity.py` checks the slots'
+capacities and waitlists.
 """
 
 from __future__ import annotations
@@ -39,9 +39,13 @@ def wrong_slots(
         old = old_tickets.get(ticket.number)
         if old is not None and old.slot == ticket.slot:
             continue
-        if bool(ticket.slot) != (ticket.category in spec.timed_ticket_types):
-            yield f"seat {ticket.number} of {ticket.category} has the slot {ticket.slot}"
-        if old is not None and old.category == ticket.category and old.price_minor != ticket.price_minor:
+        if bool(ticket.slot) != (ticket.ticket_type in spec.timed_ticket_types):
+            yield f"seat {ticket.number} of {ticket.ticket_type} has the slot {ticket.slot}"
+        if (
+            old is not None
+            and old.ticket_type == ticket.ticket_type
+            and old.price_minor != ticket.price_minor
+        ):
             yield f"a swap changed the price of seat {ticket.number}"
         for other in tickets:
             is_sibling = ticket.addon and other.addon and ticket.addon.ticket == other.addon.ticket

@@ -1,7 +1,7 @@
 """Checks the add-ons, access codes and payment of a registration's tickets.
 
 `capacity.py` calls these checks for each fact of a test run, with the registration `before` and `after` the
-fact. In stored fields, `seats` are tickets and `category` is a ticket type.
+fact.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def wrong_tickets(
     # Skip tickets that are only reserved, and those for which the organizer arranged other payment terms.
     owed_minor = sum(
         ticket.price_minor
-        for ticket in after.seats
+        for ticket in after.items
         if ticket.has_place and ticket.held_until_ms is None and ticket.arranged is UNSET
     )
     if (
@@ -63,14 +63,14 @@ def wrong_tickets(
 
 
 def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
-    tickets = {ticket.number for ticket in after.seats if ticket.active and ticket.addon is UNSET}
+    tickets = {ticket.number for ticket in after.items if ticket.active and ticket.addon is UNSET}
     groups: set[tuple[int, str]] = set()
-    for ticket in after.seats:
+    for ticket in after.items:
         if not ticket.active or ticket.addon is UNSET:
             continue
         if ticket.addon.ticket not in tickets:
             yield f"add-on {ticket.number} has no ticket"
-        ticket_type = spec.ticket_type(ticket.category)
+        ticket_type = spec.ticket_type(ticket.ticket_type)
         # The add-ons of a group, such as parallel workshops, exclude each other.
         group = "" if ticket_type is None or ticket_type.group is None else ticket_type.group
         ticket_and_group = ticket.addon.ticket, group
@@ -80,13 +80,13 @@ def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
 
 
 def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:
-    if not spec.codes_by_category or after.visit:  # pass holders gave the code at purchase
+    if not spec.codes_by_ticket_type or after.visit:  # pass holders gave the code at purchase
         return
-    types_needing_code = {key for code in spec.access_codes if code.locks for key in code.categories}
-    types_needing_code.update(ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code)
-    for ticket in after.seats:
-        if ticket.active and ticket.category in types_needing_code and ticket.code is UNSET:
-            yield f"seat {ticket.number} is in category {ticket.category}, without a code for it"
+    types_needing_code = {key for code in spec.access_codes if code.locks for key in code.ticket_types}
+    types_needing_code.update(ticket_type.key for ticket_type in spec.ticket_types if ticket_type.needs_code)
+    for ticket in after.items:
+        if ticket.active and ticket.ticket_type in types_needing_code and ticket.code is UNSET:
+            yield f"seat {ticket.number} is in category {ticket.ticket_type}, without a code for it"
 
 
 @dataclass(slots=True)

@@ -1,7 +1,7 @@
 """Checks that no ticket is given a seat for a time slot or day that is cancelled or over.
 
 `capacity.py` calls the check with a registration's states `before` and `after` a change, so it also covers
-ways of getting a seat that are added later. The stored field `seats` holds tickets.
+ways of getting a seat that are added later.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ def unusable_tickets(
 
 
 def _seated_tickets(order: Registration | None) -> list[Ticket]:
-    return [ticket for ticket in order.seats if ticket.has_place] if order and order.status in SEATED else []
+    return [ticket for ticket in order.items if ticket.has_place] if order and order.status in SEATED else []
 
 
 def _ends_ms(spec: EventSpec, ticket: Ticket) -> list[EventTime] | None:
     """Return the end times of the ticket's uncancelled periods, or None if it is for the whole event."""
     if slot := find_slot(spec, ticket.slot):
         return [] if slot.is_closed else [slot.ends_ms]
-    ticket_type = spec.ticket_type(ticket.category)
+    ticket_type = spec.ticket_type(ticket.ticket_type)
     if ticket_type is None or not ticket_type.valid_days:
         return None
     return [spec.ends_ms(day) for day in spec.scheduled_days() if day.key in ticket_type.valid_days]

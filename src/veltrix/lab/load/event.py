@@ -1,8 +1,7 @@
 """Publishes or looks up the event of a load test through the API, and reads its final state.
 
 That state is the ledger (the export of all registrations) and the counters of the pools (capacities that
-ticket types share). In the API, `categories` are ticket types, a registration's `seats` are its tickets, and
-the payment provider "practice" is test mode.
+ticket types share).
 """
 
 from __future__ import annotations
@@ -11,13 +10,14 @@ import asyncio
 import json
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
 import msgspec
 
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.history import Attempt, EventRules, ExportedRegistration, ObservedTicket, PoolRow
 from veltrix.lab.load.client import ClientError, HttpClient, Response
 from veltrix.lab.load.options import LoadOptions, Payment
@@ -39,7 +39,7 @@ class LoadEvent:
 
     rules: EventRules
     title: str
-    seats_per_registration: int
+    tickets_per_registration: int
     form_version: int = 1
     answers: tuple[tuple[str, object], ...] = ()
     ticket_answers: tuple[tuple[str, object], ...] = ()
@@ -188,7 +188,7 @@ def _parse_event(event: dict[str, Any]) -> LoadEvent:
     rules = EventRules(
         event=event["id"],
         capacities={pool["key"]: pool["capacity"] for pool in event["pools"]},
-        categories={ticket_type["key"]: tuple(ticket_type["pools"]) for ticket_type in event["categories"]},
+        ticket_types={ticket_type["key"]: tuple(ticket_type["pools"]) for ticket_type in event["categories"]},
         one_per_email=bool(event.get("one_per_email")),
         waitlist=waitlist["size"] if waitlist else None,
         strict=not waitlist or waitlist.get("mode", "strict") == "strict",
@@ -197,7 +197,7 @@ def _parse_event(event: dict[str, Any]) -> LoadEvent:
     return LoadEvent(
         rules=rules,
         title=_text(event.get("title")),
-        seats_per_registration=int(event.get("seats_per_registration") or 1),
+        tickets_per_registration=int(event.get("seats_per_registration") or 1),
         form_version=int(form.get("version") or 1),
         answers=tuple(
             (question["key"], _sample_answer(question))
@@ -228,7 +228,7 @@ def _row(row: dict[str, Any]) -> ExportedRegistration:
         id=row["id"],
         arrival=str(row.get("arrival", "")),
         status=row["status"],
-        seats=tuple(
+        items=tuple(
             ObservedTicket(ticket["number"], ticket["category"], ticket.get("status", "active") == "active")
             for ticket in row.get("seats") or ()
         ),

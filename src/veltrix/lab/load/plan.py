@@ -97,12 +97,14 @@ _NAMES_BY_LOCALE: Final = [
 ]
 
 
-def draw_person(random: Random, number: int, tag: str, seats: int) -> Person:
+def draw_person(random: Random, number: int, tag: str, ticket_count: int) -> Person:
     """Generate a random person with `seats - 1` companions. `tag` and `number` make the address unique."""
     locale, given_names, family_names = random.choice(_NAMES_BY_LOCALE)
     given, given_latin = random.choice(given_names)
     family, family_latin = random.choice(family_names)
-    companions = tuple(_full_name(locale, random.choice(given_names)[0], family) for _ in range(seats - 1))
+    companions = tuple(
+        _full_name(locale, random.choice(given_names)[0], family) for _ in range(ticket_count - 1)
+    )
     email = f"{given_latin}.{family_latin}.{tag}{number}@{random.choice(DOMAINS)}"
     return Person(_full_name(locale, given, family), email, locale, companions)
 
@@ -124,7 +126,7 @@ class Request:
     key: str
     email: str
     name: str
-    categories: tuple[str, ...]
+    ticket_types: tuple[str, ...]
     """The ticket type of each requested ticket."""
     payload: bytes
     """The encoded HTTP request. For a cancellation, it is built during the run."""
@@ -197,11 +199,11 @@ class Planner:
         self._key_random = Random(f"{options.seed}/{tag}/keys")  # noqa: S311 - keys of made-up people
         self._impatience_random = Random(f"{options.seed}/moods")  # noqa: S311 - likewise
         self._path = f"/v1/events/{load_event.rules.event}/registrations"
-        weights = options.mix.party_weights[: load_event.seats_per_registration]
+        weights = options.mix.party_weights[: load_event.tickets_per_registration]
         self._sizes = list(range(1, len(weights) + 1))
         self._weights = list(weights)
         self._standard_type, *self._other_types = sorted(
-            load_event.rules.categories, key=lambda key: len(load_event.rules.categories[key])
+            load_event.rules.ticket_types, key=lambda key: len(load_event.rules.ticket_types[key])
         )
 
     def scripts(self, count: int) -> list[Script]:
@@ -251,7 +253,7 @@ class Planner:
 
     def _repeat_as(self, kind: Kind, first: Request) -> Request:
         repeat = Request(
-            first.person, kind, first.key, first.email, first.name, first.categories, first.payload
+            first.person, kind, first.key, first.email, first.name, first.ticket_types, first.payload
         )
         repeat.impatient = first.impatient
         return repeat

@@ -2,8 +2,7 @@
 
 It rotates through the given server URLs.
 
-In the API, `seats` are tickets and `categories` are ticket types. A link is the secret token that gives a
-buyer access to a registration.
+A link is the secret token that gives a buyer access to a registration.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Checks the invariants of a finished simulation. Each check returns its violations as messages.
 
 The checks compare exchanges (recorded requests with their responses), the command log, facts and notices
-(queued mails). A `place` is a (partition, offset) in the log, a link is a buyer's secret token for a
-registration, and a `box` is encrypted personal data.
+(queued mails). A `place` is a (partition, offset) in the log, and a link is a buyer's secret token for a
+registration.
 """
 
 from __future__ import annotations
@@ -102,8 +102,8 @@ _MODELLED_FACTS: Final = frozenset(
         FactKind.REGISTRATION_REFUSED,
         FactKind.REGISTRATION_PROMOTED,
         FactKind.REGISTRATION_CANCELLED,
-        FactKind.SEAT_CHECKED_IN,
-        FactKind.SEAT_CHECK_IN_UNDONE,
+        FactKind.TICKET_CHECKED_IN,
+        FactKind.TICKET_CHECK_IN_UNDONE,
     }
 )
 """The facts that `invariants/model.py` understands. Events with other facts are not compared with it."""
@@ -114,7 +114,7 @@ _SEAT_FREEING_FACTS: Final = frozenset(
     {
         FactKind.REGISTRATION_CANCELLED,
         FactKind.REGISTRATION_MOVED,
-        FactKind.REGISTRATION_SEAT_CANCELLED,
+        FactKind.REGISTRATION_TICKET_CANCELLED,
         FactKind.REGISTRATION_TRANSFERRED,
         FactKind.ADDON_EXPIRED,
     }
@@ -414,7 +414,7 @@ def _transferred_links(run: FinishedRun) -> dict[str, int]:
     """Return the links of registrations that were transferred, with the offset of the transfer."""
     transfers: dict[str, int] = {}
     for fact in run.facts:
-        is_whole = fact.fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.fact.seat is None
+        is_whole = fact.fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.fact.ticket_number is None
         if is_whole and fact.fact.registration is not None:
             transfers.setdefault(fact.fact.registration.id, fact.offset)
     links: dict[str, int] = {}
@@ -449,7 +449,7 @@ async def _history(
         for pool in fact.fact.event_after.spec.pools if fact.fact.event_after is not None else ():
             capacities[pool.key].add(pool.capacity)
     is_stable = all(len(values) == 1 for values in capacities.values()) and not any(
-        ticket_type.addon_to is not None for ticket_type in spec.categories
+        ticket_type.addon_to is not None for ticket_type in spec.ticket_types
     )
     cancel_paths = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in requests}
     cancel_paths.add(f"/v1/events/{view.event.id}/actions")  # the history lacks these cancellations
@@ -462,7 +462,7 @@ async def _history(
     rules = EventRules(
         event=view.event.id,
         capacities={key: max(values) for key, values in capacities.items()},
-        categories={ticket_type.key: ticket_type.pools for ticket_type in spec.categories},
+        ticket_types={ticket_type.key: ticket_type.pools for ticket_type in spec.ticket_types},
         one_per_email=spec.one_per_email,
         waitlist=None if spec.waitlist is None else spec.waitlist.size,
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
@@ -505,9 +505,11 @@ def _final_registrations(facts: Sequence[NumberedFact]) -> list[Registration]:
 
 async def _export_row(run: FinishedRun, registration: Registration) -> ExportedRegistration:
     """Return a registration as an export shows it, decrypted."""
-    keys = await run.cluster.engines.vault.keys([registration.box.key_id])
+    keys = await run.cluster.engines.vault.keys([registration.payload.key_id])
     try:
-        person = decrypt_payload(registration.box, registration.event, keys.get(registration.box.key_id))
+        person = decrypt_payload(
+            registration.payload, registration.event, keys.get(registration.payload.key_id)
+        )
     except DecryptionError:
         person = None
     generation, offset = split_arrival(registration.arrival)
@@ -515,7 +517,9 @@ async def _export_row(run: FinishedRun, registration: Registration) -> ExportedR
         registration.id,
         f"{generation}.{offset}",
         registration.status.value,
-        tuple(ObservedTicket(ticket.number, ticket.category, ticket.active) for ticket in registration.seats),
+        tuple(
+            ObservedTicket(ticket.number, ticket.ticket_type, ticket.active) for ticket in registration.items
+        ),
         "" if person is None else person.email,
         "" if person is None else person.name,
     )
@@ -648,11 +652,11 @@ async def _decryptable_people(run: FinishedRun, event: str, partition: int) -> l
         guests = envelope.body.guests if isinstance(envelope.body, Register) else None
         if isinstance(envelope.body, IssueInvoice):
             continue  # invoices outlive an erasure
-        boxes = [envelope.box, *(guest.box for guest in guests or () if guest is not None)]
-        for box in boxes if envelope.event == event else ():
-            if box is not None:
-                keys = await engines.vault.keys([box.key_id])
-                person = decrypt_payload(box, event, keys.get(box.key_id))
+        payloads = [envelope.payload, *(guest.payload for guest in guests or () if guest is not None)]
+        for payload in payloads if envelope.event == event else ():
+            if payload is not None:
+                keys = await engines.vault.keys([payload.key_id])
+                person = decrypt_payload(payload, event, keys.get(payload.key_id))
                 if person is not None:
                     people.append((record.offset, person))
     return people

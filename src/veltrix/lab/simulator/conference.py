@@ -1,7 +1,4 @@
-"""The simulator's workload for conferences: events with add-ons, access codes and payments.
-
-In API bodies, `seats` are tickets and `categories` are ticket types.
-"""
+"""The simulator's workload for conferences: events with add-ons, access codes and payments."""
 
 from __future__ import annotations
 

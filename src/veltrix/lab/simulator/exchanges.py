@@ -252,7 +252,7 @@ def _attempt(exchange: Exchange, kind: Kind, body: Any, *, retried: bool) -> Att
         key=exchange.key,
         email=contact["email"],
         name=contact["name"],
-        categories=tuple(ticket["category"] for ticket in body["seats"]),
+        ticket_types=tuple(ticket["category"] for ticket in body["seats"]),
         sent_ns=round(exchange.sent_s * _NS_PER_S),
         outcome=outcome,
         received_ns=None if exchange.received_s is None else round(exchange.received_s * _NS_PER_S),

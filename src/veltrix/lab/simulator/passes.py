@@ -1,4 +1,4 @@
-"""Simulated holders of passes (tickets for several visits, `cards` in the API).
+"""Simulated holders of passes (tickets for several visits).
 
 They book and cancel visits, transfer a pass, and withdraw from the purchase, while the simulator injects
 faults. `dice` is a seeded random generator, which makes a run repeatable.

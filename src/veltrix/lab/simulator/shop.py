@@ -1,7 +1,7 @@
 """Simulates online payments: the provider, buyers who pay and cancel, and organizers who refund.
 
-A booking is a group of orders for several events (`dates` in the API) that are paid together. In API bodies,
-`seats` are tickets and `category` is a ticket type. The journal records movements of money.
+A booking is a group of orders for several events (`dates` in the API) that are paid together. The journal
+records movements of money.
 """
 
 from __future__ import annotations

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import Any, Final
 
+from veltrix.domain.values import replace
 from veltrix.lab.simulator.explore import Run
 from veltrix.lab.simulator.plans import FAULT_OVERRUN_S, Plan
 

@@ -1,8 +1,7 @@
 """The clients of a simulated cluster: people who register, change and read, organizers, and ticket scanners.
 
 Clients retry unanswered requests with the same idempotency key, at any host. Requests and their times are
-recorded for the invariant checks. In API bodies, `seats` are tickets and `category` is a ticket type. A link
-is the secret token that gives a buyer access to a registration.
+recorded for the invariant checks. A link is the secret token that gives a buyer access to a registration.
 """
 
 from __future__ import annotations
@@ -445,10 +444,10 @@ class TicketScanners:
             if random.random() < LEAVE_SHARE:
                 await self._scan(random, event, ticket_code, undo=True)
 
-    async def _scan(self, random: LightRandom, event: str, ticket: str, *, undo: bool = False) -> None:
+    async def _scan(self, random: LightRandom, event: str, ticket_code: str, *, undo: bool = False) -> None:
         self._scan_count += 1
         scan = f"scan-{self._scan_count:020d}"
-        body: dict[str, Any] = {"ticket": ticket, "scan_id": scan, "undo": undo}
+        body: dict[str, Any] = {"ticket": ticket_code, "scan_id": scan, "undo": undo}
         if self._lists:
             body["list"] = random.choice(self._lists)
         if random.random() < OFFLINE_SHARE:

@@ -2,7 +2,7 @@
 
 A cluster's command log can be newer than its restored database. Replaying the log recreates registrations,
 but not the separately stored records that link them, nor the jobs that move money between them.
-`registration.card` is set on a pass, and `registration.visit` on an order paid with a pass.
+`registration.pass_state` is set on a pass, and `registration.visit` on an order paid with a pass.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ async def recover_bookings(session: RestoreSession) -> None:
             if registration.booking and not is_replacement:
                 # Keep the first per event; later ones are transfers.
                 bookings[event.organizer, registration.booking].setdefault(event.id, registration.id)
-            if registration.card:
+            if registration.pass_state:
                 passes.append((event.organizer, registration))
             if registration.visit:
                 orders_by_visit.setdefault(registration.visit.id, registration)

@@ -53,7 +53,10 @@ async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChang
         if (later_order := await later_queries.registration(order.id)) is None:
             continue
         for ticket in (None, *(ticket.number for ticket in order.guests(with_ended=True))):
-            payload, later_payload = payload_of(order, ticket).box, payload_of(later_order, ticket).box
+            payload, later_payload = (
+                payload_of(order, ticket).payload,
+                payload_of(later_order, ticket).payload,
+            )
             if payload == later_payload:
                 continue
             (person,) = await decrypt_payloads(ports.vault, event.id, [payload])

@@ -250,7 +250,7 @@ async def _adopt_rules(foundation: Foundation, partition: int, version: int) -> 
 async def _mark_restored(foundation: Foundation, view: EventView, restore: Restore) -> None:
     if await foundation.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
         since_ms = max(view.event.created_ms, view.counters.restored_ms)
-        numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.seats_skipped)
+        numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.tickets_skipped)
         await submit(
             foundation,
             view.event,

@@ -2,7 +2,7 @@
 
 A hall is shown one part at a time: a section, or some rows of a large section. Each seat belongs to a pool,
 which buyers see as a price area. The layout is cached, so rendering a buyer's map only filters out taken
-seats. In field and CSS names, `spot` means a seat.
+seats.
 """
 
 from __future__ import annotations
@@ -143,7 +143,7 @@ class MapTicket(NamedTuple):
 
     field: str
     title: str
-    spot: str
+    seat: str
 
 
 class SeatMap:
@@ -159,11 +159,11 @@ class SeatMap:
         self._taken = taken
         self._language = language
         self.tickets = tickets
-        ticket_pools = dict.fromkeys(hall.seats[ticket.spot].pool for ticket in tickets)
+        ticket_pools = dict.fromkeys(hall.seats[ticket.seat].pool for ticket in tickets)
         self.parts = {
             name: drawing for name, drawing in _parts(hall).items() if drawing.areas.keys() & ticket_pools
         }
-        own_part = next((name for name, drawing in self.parts.items() if tickets[0].spot in drawing.dots), "")
+        own_part = next((name for name, drawing in self.parts.items() if tickets[0].seat in drawing.dots), "")
         self.part = part if part in self.parts else own_part or next(iter(self.parts))
         self.drawing = self.parts[self.part]
         self.paths = defaultdict[str, str](str)
@@ -176,7 +176,7 @@ class SeatMap:
             ]
             self.paths[css_classes] += "".join(free_dots)
         self.paths["spots-taken"] = "".join(remaining_dots.values())
-        self.paths["spots-mine"] = "".join(self.drawing.dots.get(ticket.spot, "") for ticket in tickets)
+        self.paths["spots-mine"] = "".join(self.drawing.dots.get(ticket.seat, "") for ticket in tickets)
 
     def party_label(self, row: Row) -> str:
         """Return the label for several seats in the row, with a placeholder for their numbers."""
@@ -188,7 +188,7 @@ class SeatMap:
         """Return `<option>`s for the ticket's current seat and the free seats of its price area in this
         part.
         """
-        current_seat = ticket.spot
+        current_seat = ticket.seat
         taken = self._taken
         options = _options(self.drawing, self._hall.seats[current_seat].pool, self._language)
         options = options | {current_seat: self.drawing.option(current_seat, self._language, selected=True)}

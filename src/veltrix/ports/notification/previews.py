@@ -162,7 +162,7 @@ class Previews(Protocol):
         draft: Draft,
         event: Event,
         registration: Registration,
-        seat: int | None,
+        ticket_number: int | None,
         name: str,
         link: str,
         join_url: str,
@@ -170,7 +170,7 @@ class Previews(Protocol):
         """Return the subject and safe HTML of a pinned message, or None if it cannot be rendered for this
         event.
 
-        The reader is the holder of ticket number `seat`, or the contact if `seat` is None.
+        The reader is the holder of ticket number `ticket_number`, or the contact if `ticket_number` is None.
         """
         ...
 
@@ -189,9 +189,9 @@ class Previews(Protocol):
         ...
 
     def customized(
-        self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
+        self, dates_letter: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
     ) -> Letter | None:
-        """Render the organizer's template for this notice, with `seats` as the ticket list.
+        """Render the organizer's template for this notice, with `dates_letter` as the ticket list.
 
         Return None if no template fits the recipient.
         """

@@ -61,7 +61,7 @@ class NoticeEvents:
         if view is None:
             return None
         self.put(view.event)
-        self._skipped_ticket_numbers[event] = view.counters.seats_skipped
+        self._skipped_ticket_numbers[event] = view.counters.tickets_skipped
         return self._cache[event][0]  # a fact may have had a newer version, also during the read
 
     def skipped_ticket_numbers(self, event: str) -> int:

@@ -12,13 +12,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from cachetools import LRUCache
 
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState, abandon_probe
+from veltrix.domain.values import replace
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.admin_actions import ActionExecutor
 from veltrix.ports.notification.channel import Attempt

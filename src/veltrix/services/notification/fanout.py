@@ -31,7 +31,7 @@ from veltrix.ports.presentation import Presentations
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.simulated import buggify, sometimes
 from veltrix.services.notification.metrics import NotificationMetrics
-from veltrix.services.notification.notice_data import own_seats
+from veltrix.services.notification.notice_data import own_tickets
 from veltrix.services.notification.planner import NoticeMaker
 from veltrix.services.notification.previous_holders import payers_of_cancelled_event
 from veltrix.services.notification.wait import wait_for_wakeup
@@ -141,9 +141,9 @@ class FanOuts:
         event, order = fact.event_after, addressee.registration
         if not (self.presentations and event and event.spec.join_url and changes_only_join_url(fact)):
             return True
-        is_contact = addressee.key_id == order.box.key_id
-        seats = None if is_contact else own_seats(order, addressee.key_id, addressee.recipient)
-        return bool((await self.presentations.find(event)).for_holder(event, order, seats).join_url)
+        is_contact = addressee.key_id == order.payload.key_id
+        ticket_numbers = None if is_contact else own_tickets(order, addressee.key_id, addressee.recipient)
+        return bool((await self.presentations.find(event)).for_holder(event, order, ticket_numbers).join_url)
 
 
 def _concerns(fact: Fact, registration: Registration) -> bool:

@@ -6,8 +6,8 @@ caused it. When it is due, `NoticeDataLoader.load` reads the fact, the registrat
 string. Finally, her name and address are decrypted.
 
 Such personal data is an encrypted payload with its own key, which is destroyed to erase the person.
-`registration.box` is the payload of the contact, who registered, and `registration.person` a hash of their
-address. A ticket (in `registration.seats`) has its own `box` if its attendee has their own address.
+`registration.payload` is the payload of the contact, who registered, and `registration.person` a hash of
+their address. A ticket (in `registration.seats`) has its own `payload` if its attendee has their own address.
 """
 
 from __future__ import annotations
@@ -120,26 +120,27 @@ class NoticeData:
     @property
     def is_for_attendee(self) -> bool:
         """Whether the recipient has a single ticket in somebody else's registration."""
-        # `registration.box` is the encrypted personal data of the registration's contact.
-        return self.previous_holder is None and self.payload is not self.registration.box
+        return self.previous_holder is None and self.payload is not self.registration.payload
 
     def holder_details(self) -> HolderDetails:
         if self.previous_holder is not None:
             return NO_HOLDER
-        seats = (
-            own_seats(self.registration, self.payload.key_id, self.notice.recipient)
+        ticket_numbers = (
+            own_tickets(self.registration, self.payload.key_id, self.notice.recipient)
             if self.is_for_attendee
             else None
         )
-        return self.presentation.for_holder(self.event, self.registration, seats, (self.person.locale,))
+        return self.presentation.for_holder(
+            self.event, self.registration, ticket_numbers, (self.person.locale,)
+        )
 
 
-def own_seats(registration: Registration, key_id: str, recipient: str | None) -> list[int]:
+def own_tickets(registration: Registration, key_id: str, recipient: str | None) -> list[int]:
     """Return the numbers of an attendee's tickets in somebody else's registration."""
     return [
         ticket.number
         for ticket in registration.guests()
-        if ticket.person == recipient or (ticket.box and ticket.box.key_id == key_id)
+        if ticket.person == recipient or (ticket.payload and ticket.payload.key_id == key_id)
     ]
 
 
@@ -213,7 +214,7 @@ class NoticeDataLoader:
             message.skipped_ticket_numbers = self.events.skipped_ticket_numbers(message.event.id)
             if message.registration.visit is not UNSET:
                 message.pass_is_gone = await self._is_pass_gone(
-                    message.registration.visit.card, message.person
+                    message.registration.visit.pass_id, message.person
                 )
         return loaded
 
@@ -252,9 +253,11 @@ class NoticeDataLoader:
         visit_pass = await self.queries.registration(pass_id)
         if visit_pass is None or visit_pass.status is not RegistrationStatus.CONFIRMED:
             return visit_pass is not None
-        keys = await self.vault.keys([visit_pass.box.key_id])
+        keys = await self.vault.keys([visit_pass.payload.key_id])
         try:
-            holder = decrypt_payload(visit_pass.box, visit_pass.event, keys.get(visit_pass.box.key_id))
+            holder = decrypt_payload(
+                visit_pass.payload, visit_pass.event, keys.get(visit_pass.payload.key_id)
+            )
         except DecryptionError:  # the mail only lacks a sentence
             return True
         return holder is None or not same_email(holder.email, recipient.email)
@@ -269,7 +272,7 @@ class NoticeDataLoader:
             data
             for data in loaded
             if is_first_mail(data.fact)
-            and data.payload is data.registration.box
+            and data.payload is data.registration.payload
             and data.registration.tickets()
         ]
         earlier_ids = (
@@ -280,7 +283,7 @@ class NoticeDataLoader:
             registration = None if earlier is None else await self.queries.registration(earlier)
             # Mention the earlier order only if the contact still has a ticket in it, so that the mail does
             # not prompt them to cancel their guests' tickets.
-            if registration is not None and any(ticket.box is None for ticket in registration.tickets()):
+            if registration is not None and any(ticket.payload is None for ticket in registration.tickets()):
                 data.earlier_registration = registration
 
     async def _find_reencrypted_payloads(
@@ -376,7 +379,7 @@ class NoticeDataLoader:
     async def _with_related(self, data: _EncryptedNoticeData, kind: NoticeKind) -> _EncryptedNoticeData:
         """Add the order that the recipient's link leads to, and the other people whom the message names."""
         registration = data.registration
-        if kind is NoticeKind.HANDED_OVER and data.payload is registration.box:
+        if kind is NoticeKind.HANDED_OVER and data.payload is registration.payload:
             after = data.numbered_fact.fact.registration
             if after is not None and after.account and (contact := buyer_in(after, order_of(registration))):
                 data.previous_holder = contact
@@ -408,7 +411,7 @@ class NoticeDataLoader:
         contact = buyer_in(registration, next(orders_of_person(registration, notice.recipient), ""))
         if contact is None:
             return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
-        return _EncryptedNoticeData(numbered, registration, contact.box, event, previous_holder=contact)
+        return _EncryptedNoticeData(numbered, registration, contact.payload, event, previous_holder=contact)
 
     async def _for_previous_holder(
         self, notice: Notice, numbered: NumberedFact, buyers: Sequence[Buyer]
@@ -422,7 +425,7 @@ class NoticeDataLoader:
             contact = await find_previous_holder(self.queries, fact, buyer)
             if contact is not None and contact.person == notice.recipient:
                 return _EncryptedNoticeData(
-                    numbered, fact.registration, contact.box, event, previous_holder=contact
+                    numbered, fact.registration, contact.payload, event, previous_holder=contact
                 )
         return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
 
@@ -445,13 +448,13 @@ class NoticeDataLoader:
         registration, numbered = data.registration, data.numbered_fact
         giver: EncryptedPayload | None = None
         contact: EncryptedPayload | None = None
-        if data.payload is not registration.box:
-            giver = registration.box
+        if data.payload is not registration.payload:
+            giver = registration.payload
         else:
             data.mentioned_payloads = [
-                ticket.box
+                ticket.payload
                 for ticket in registration.guests(with_ended=True)
-                if ticket.box is not None and is_named_by_contact(ticket)
+                if ticket.payload is not None and is_named_by_contact(ticket)
             ]
             if kind is NoticeKind.RECEIVED:
                 giver, contact = await self._former_holders(numbered)
@@ -480,9 +483,14 @@ class NoticeDataLoader:
         if before is None:
             return None, None
         holder_payload = next(
-            (ticket.box for ticket in before.guests(with_ended=True) if ticket.number == fact.seat), None
+            (
+                ticket.payload
+                for ticket in before.guests(with_ended=True)
+                if ticket.number == fact.ticket_number
+            ),
+            None,
         )
-        return holder_payload or before.box, before.box
+        return holder_payload or before.payload, before.payload
 
 
 def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
@@ -524,13 +532,13 @@ def registration_for(fact: Fact, kind: NoticeKind) -> Registration | None:
 
 def payload_for(registration: Registration, key_id: str) -> EncryptedPayload | None:
     """Return the payload of the registration, or of one of its tickets, that is encrypted under this key."""
-    if registration.box.key_id == key_id:
-        return registration.box
+    if registration.payload.key_id == key_id:
+        return registration.payload
     return next(
         (
-            ticket.box
+            ticket.payload
             for ticket in registration.guests(with_ended=True)
-            if ticket.box and ticket.box.key_id == key_id
+            if ticket.payload and ticket.payload.key_id == key_id
         ),
         None,
     )
@@ -539,8 +547,8 @@ def payload_for(registration: Registration, key_id: str) -> EncryptedPayload | N
 def _payload_of(registration: Registration, person: str) -> EncryptedPayload | None:
     """The present encrypted payload of a person, as contact or as attendee."""
     if registration.person == person:
-        return registration.box
-    return next((ticket.box for ticket in registration.guests() if ticket.person == person), None)
+        return registration.payload
+    return next((ticket.payload for ticket in registration.guests() if ticket.person == person), None)
 
 
 def _reencrypted_payload(
@@ -552,23 +560,23 @@ def _reencrypted_payload(
     counter (`holder`). A contact may have become a former holder since.
     """
     if original_ticket := next(
-        (ticket for ticket in data.registration.guests(with_ended=True) if ticket.box is payload), None
+        (ticket for ticket in data.registration.guests(with_ended=True) if ticket.payload is payload), None
     ):
         holder_identity = original_ticket.number, original_ticket.person or original_ticket.holder
         return next(
             (
-                ticket.box
+                ticket.payload
                 for ticket in current_registration.guests(with_ended=True)
                 if (ticket.number, ticket.person or ticket.holder) == holder_identity
             ),
             None,
         )
     owner = data.previous_holder or data.registration
-    if payload not in (data.payload, owner.box):
+    if payload not in (data.payload, owner.payload):
         return None
-    payloads = {former.person: former.box for former in current_registration.former_holders or ()}
+    payloads = {former.person: former.payload for former in current_registration.former_holders or ()}
     return (
-        current_registration.box
+        current_registration.payload
         if current_registration.person == owner.person
         else payloads.get(owner.person)
     )

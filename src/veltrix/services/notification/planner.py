@@ -68,7 +68,7 @@ class NoticeMaker:
 
     A recipient can have only one notice per fact, channel and partition. Further notices about the same fact
     therefore get an artificial partition number, from `follow_up_partition` or `change_partition`. A notice's
-    `key_id` names the key that encrypts the recipient's personal data (`registration.box` for the buyer).
+    `key_id` names the key that encrypts the recipient's personal data (`registration.payload` for the buyer).
     """
 
     notices: Notices
@@ -147,11 +147,11 @@ class NoticeMaker:
                 registration=registration.id,
                 recipient=person,
                 channel=channel,
-                key_id=registration.box.key_id,
+                key_id=registration.payload.key_id,
                 created_ms=due_ms,
                 trace=numbered.trace,
                 expires_ms=registration.hold_deadline_ms,
-                thread=_thread(registration, registration.box.key_id),
+                thread=_thread(registration, registration.payload.key_id),
             )
 
     def for_endpoints(
@@ -590,7 +590,7 @@ def _thread(registration: Registration, key_id: str) -> str:
     entry.
     """
     thread = thread_of(order_of(registration))
-    return thread if thread != registration.id and key_id == registration.box.key_id else ""
+    return thread if thread != registration.id and key_id == registration.payload.key_id else ""
 
 
 def _split_at_erasures(batch: Sequence[NumberedFact]) -> Iterator[Sequence[NumberedFact]]:

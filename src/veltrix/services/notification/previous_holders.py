@@ -28,7 +28,7 @@ async def previous_holder_addressees(
         if contact is not None and all(
             other.recipient != contact.person for other in (*holders, *addressees)
         ):
-            addressees.append(Addressee(kind, contact.registration, contact.box.key_id, contact.person))
+            addressees.append(Addressee(kind, contact.registration, contact.payload.key_id, contact.person))
     return addressees
 
 
@@ -48,7 +48,7 @@ async def payers_of_cancelled_event(
             Filter(fact.event, statuses, person=contact.person), after=-1, limit=1
         ):
             kind = NoticeKind.TRANSFERRED_EVENT_CANCELLED
-            addressees.append(Addressee(kind, contact.registration, contact.box.key_id, contact.person))
+            addressees.append(Addressee(kind, contact.registration, contact.payload.key_id, contact.person))
     return addressees
 
 

@@ -171,10 +171,10 @@ def merge(state: PartitionState, entries: Sequence[Entry], loaded: LoadedState) 
             event.registrations.setdefault(registration.id, registration)
             event.touched.add(registration.id)
             state.touched.add(registration.event)  # may differ from the command's event
-    for (event_id, ticket_number), owner in loaded.seat_owners.items():
+    for (event_id, ticket_number), owner in loaded.ticket_owners.items():
         event = state.events.get(event_id)
         if event is not None:
-            event.seat_owners[ticket_number] = owner
+            event.ticket_owners[ticket_number] = owner
 
 
 def decide_batch(
@@ -276,7 +276,7 @@ def forget_touched(state: PartitionState, max_events: int) -> None:
             continue
         event.is_fully_loaded = False
         event.people.clear()
-        event.seat_owners.clear()
+        event.ticket_owners.clear()
         while event.touched:
             registration_id = event.touched.pop()
             loaded_registration = event.registrations.get(registration_id)
@@ -358,7 +358,7 @@ def _asks_for_rules(state: PartitionState, entry: Entry) -> bool:
 def _collect_changed_rows(changes: Changes, changed: dict[str, EventState]) -> None:
     """Add the final state of everything that changed to the ledger's changes."""
     for event_id, event in changed.items():
-        changes.events.append(EventRow(event.event, event.next_seat, dict(event.code_uses)))
+        changes.events.append(EventRow(event.event, event.next_ticket_number, dict(event.code_uses)))
         for key, pool in event.pools.items():
             # A pool is a capacity. Each time slot has one, so of those many only the changed are written.
             if pool.written != (pool.capacity, pool.taken) or not is_slot_key(key):

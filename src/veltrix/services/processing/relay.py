@@ -4,8 +4,8 @@ The facts table of the ledger (the main database) is a transactional outbox, ord
 (`seq`). Suppose that facts up to 120 are committed, 110 are published to the feed, and the saved position is
 100. The relay publishes 111 to 120 next. After a crash, it would start again at 101.
 
-Personal data (the `box` fields) is erased by destroying its encryption keys in the vault. The relay does so
-before it publishes the erasure's fact, so a crash cannot skip an erasure.
+Personal data is erased by destroying its encryption keys in the vault. The relay does so before it publishes
+the erasure's fact, so a crash cannot skip an erasure.
 
 The position is saved once a second, because saving it with every batch would cost a second fsync.
 """
@@ -303,17 +303,17 @@ def _may_store_personal_data(fact: Fact) -> bool:
 def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:
     """Return (person hash, key id) for the previous ticket holders whose data the fact may re-encrypt."""
     former_holders = fact.registration.former_holders if fact.registration and fact.reason == ERASURE else ()
-    return [(former.person, former.box.key_id) for former in former_holders or ()]
+    return [(former.person, former.payload.key_id) for former in former_holders or ()]
 
 
 def _changed_data(fact: Fact) -> tuple[str, str]:
     """Return the hash of the person whose data the fact changed, and the key id of the new data.
 
-    `Fact.seat` is a ticket number. It is set if the ticket's attendee has separately encrypted data.
+    It is set if the ticket's attendee has separately encrypted data.
     """
     registration = fact.registration
     assert registration is not None, "a change is about a registration"
-    for ticket in registration.guests(with_ended=True) if fact.seat is not None else ():
-        if ticket.number == fact.seat and ticket.box is not None and ticket.person is not UNSET:
-            return ticket.person, ticket.box.key_id
-    return registration.person, registration.box.key_id
+    for ticket in registration.guests(with_ended=True) if fact.ticket_number is not None else ():
+        if ticket.number == fact.ticket_number and ticket.payload is not None and ticket.person is not UNSET:
+            return ticket.person, ticket.payload.key_id
+    return registration.person, registration.payload.key_id

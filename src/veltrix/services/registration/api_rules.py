@@ -110,7 +110,7 @@ def _with_dry_run_check(operation: Operation, body_max_bytes: int) -> Operation:
 
 def _response_fields(operation: Operation) -> tuple[str, ...]:
     shape = operation.answers.get(200)
-    return () if shape is None else getattr(shape.type, "__struct_fields__", ())
+    return () if shape is None else getattr(shape.type, "__struct_encode_fields__", ())
 
 
 def _with_consistency(operation: Operation, queries: Queries) -> Operation:
@@ -161,7 +161,7 @@ def _item_name(item: dict[str, Any]) -> str:
 def _with_etag(operation: Operation, edit: Operation) -> Operation:
     """Give a resource without a version an ETag: the hash of the fields that `edit` can set. Counters and
     states that change without an edit therefore cause no conflict."""
-    editable = (edit.body[0].patch_of or edit.body[0].type).__struct_fields__
+    editable = (edit.body[0].patch_of or edit.body[0].type).__struct_encode_fields__
     fields = [name for name in _response_fields(operation) if name in editable]
     assert fields, f"{operation.name} returns no field that {edit.name} sets"
 

@@ -13,7 +13,6 @@ import json
 import socket
 import ssl
 import time
-from dataclasses import replace
 from email.utils import formatdate
 
 import pytest
@@ -27,6 +26,7 @@ from veltrix.adapters.outbound.exchange import ClientResponse, HttpConnection
 from veltrix.adapters.outbound.guard import Guard
 from veltrix.adapters.webhook import HostResolver, WebhookDestinations, WebhookPoster
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.features.messaging.webhook_endpoints import new_secret, verification_key
 from veltrix.ports.notification.channel import SendOutcome, WebhookPost
 from veltrix.ports.notification.settings import Scheme

@@ -15,7 +15,6 @@ import tarfile
 import threading
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +49,7 @@ from veltrix.adapters.sqlite.layout import layout
 from veltrix.adapters.sqlite.writer import Writer
 from veltrix.domain import limits
 from veltrix.domain.commands import CreateEvent
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.log import Record
 from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices
@@ -309,7 +309,7 @@ async def test_a_very_large_batch_is_one_transaction(ledger: SqliteLedger, monke
     event = await driver.create()
     monkeypatch.setattr(writer, "ROWS_MAX", 4)
     changes = await driver.prepare(
-        *(driver.register(event, None, *["std"] * seats) for seats in (1, 3, 2, 1, 2))
+        *(driver.register(event, None, *["std"] * ticket_count) for ticket_count in (1, 3, 2, 1, 2))
     )
     before = await ledger_rows(ledger)
     forged = replace(changes.registrations[0], arrival=99)

@@ -113,7 +113,7 @@ async def test_commands_and_people_are_found_in_old_block(
     assert stored is not None
     assert stored[0].subject == first.id
     # `keys_of` finds a person's encryption keys. A registration's `box` is its encrypted personal data.
-    assert (await ledger.keys_of(event, "anna", before_offset=BEYOND_LOG_END))[0] == first.box.key_id
+    assert (await ledger.keys_of(event, "anna", before_offset=BEYOND_LOG_END))[0] == first.payload.key_id
     assert [entry.subject for entry, _ in await ledger.history(event, "anna", after=-1, limit=10)][:1] == [
         first.id
     ]
@@ -235,7 +235,7 @@ async def test_decisions_are_found_before_and_after_being_indexed(
                 )
                 assert registration.id == stored[0].subject
                 assert await ledger.keys_of(event, f"p{number}", before_offset=BEYOND_LOG_END) == [
-                    registration.box.key_id
+                    registration.payload.key_id
                 ]
     await reader.close()
     await ledger.close()

@@ -69,7 +69,7 @@ class RandomWalk:
 
     def record_facts(self, judgement):
         for fact in judgement.facts:
-            if fact.registration is not None and fact.registration.seats:
+            if fact.registration is not None and fact.registration.items:
                 self.journal.add(self.partition.event(fact.event), fact)
                 if not self.uses_newest_rules:
                     self.legacy_payments.update(
@@ -113,7 +113,7 @@ class RandomWalk:
     def change(self, registration):
         random = self.random
         registration_id = registration.id
-        ticket_number = random.choice(registration.seats).number
+        ticket_number = random.choice(registration.items).number
         person = f"person-{self.partition.envelope_count}"
         transfer = commands.Transfer(
             registration_id, person, dummy_payload("cmd_1"), random.choice([ticket_number, None])
@@ -191,12 +191,12 @@ class RandomWalk:
             return
         before = self.totals()
         position_by_number = {ticket.number: position for position, ticket in enumerate(tickets)}
-        type_keys = tuple(ticket.category for ticket in tickets)
+        type_keys = tuple(ticket.ticket_type for ticket in tickets)
         chosen_addons = tuple(
-            commands.ChosenAddOn(position_by_number[item.addon.ticket], item.category) for item in addons
+            commands.ChosenAddOn(position_by_number[item.addon.ticket], item.ticket_type) for item in addons
         )
         register = commands.Register(
-            old.person, old.box, type_keys, form_version=1, addons=chosen_addons, order=order_of(old)
+            old.person, old.payload, type_keys, form_version=1, addons=chosen_addons, order=order_of(old)
         )
         judgement = self.partition.submit(register, target)
         self.record_facts(judgement)
@@ -209,7 +209,7 @@ class RandomWalk:
         ):
             return
         account = self.partition.registration(old.id).account
-        ticket_numbers = tuple(ticket.number for ticket in new.seats)
+        ticket_numbers = tuple(ticket.number for ticket in new.items)
         join = commands.JoinOccurrence(
             new.id,
             new.person,
@@ -219,7 +219,7 @@ class RandomWalk:
             test_payments=account.test_payments or UNSET,
         )
         assert self.send(new, join, Actor.SYSTEM)
-        all_seated = all(item.has_place for item in (*addons, *new.seats)) and new.status != "waitlisted"
+        all_seated = all(item.has_place for item in (*addons, *new.items)) and new.status != "waitlisted"
         if all_seated and self.partition.event(old.event).status != "cancelled":
             assert self.totals() == before, "a rebooking changes no sum"
 

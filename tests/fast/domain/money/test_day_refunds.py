@@ -5,8 +5,6 @@ background job applies this to one order at a time (`RefundDay`), so other comma
 go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in cents.
 """
 
-from dataclasses import replace
-
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -36,6 +34,7 @@ from veltrix.domain.events.event import CheckInList, Day, PaymentTerms, RefundSt
 from veltrix.domain.facts import DAY_REFUND, FactKind
 from veltrix.domain.notices import is_in_fan_out
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 DAYS = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in range(1, 6)]
 PRICES = {"free": 0, "std": 9_000, "full": 10_000, "best": 20_001}
@@ -43,14 +42,14 @@ PRICES = {"free": 0, "std": 9_000, "full": 10_000, "best": 20_001}
 TYPES_VALID_ON_ALL_DAYS = ("free", "full", "best", "workshop")
 SPEC = event_spec(
     50,
-    categories=(
+    ticket_types=(
         *(make_ticket_type(key, price_minor=price) for key, price in PRICES.items()),
         make_ticket_type("workshop", price_minor=500, addon_to=tuple(PRICES)),
     ),
     payment=PaymentTerms(at_door=True),
     refund_steps=(RefundStep(hours=1, percent=50),),
     check_in_lists=tuple(
-        CheckInList(day.key, text(day.key), categories=TYPES_VALID_ON_ALL_DAYS) for day in DAYS[3:]
+        CheckInList(day.key, text(day.key), ticket_types=TYPES_VALID_ON_ALL_DAYS) for day in DAYS[3:]
     ),
 ).with_days(DAYS)
 TICKET_TYPES, INDEX = st.sampled_from(list(PRICES)), st.integers(0, 2)
@@ -106,7 +105,7 @@ def run_steps(tickets, steps, job_after):
     prices, sums = [], []
     for registration in partition.state.events[event].registrations.values():
         check_account(partition.event(event), registration)
-        prices += [(ticket.category, ticket.price_minor) for ticket in registration.active_tickets()]
+        prices += [(ticket.ticket_type, ticket.price_minor) for ticket in registration.active_tickets()]
         money = statement(partition, registration)
         sums.append((money.total_minor, money.due_minor, money.owed_minor, money.undecided_minor))
     return prices, sums
@@ -139,12 +138,12 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
         partition.advance_time(1)
         partition.submit(CancelDay(day, refund=True), event)
     cancelled = partition.submit(Cancel(order), event)
-    refused = partition.submit(Cancel(other, seat=99), event)
+    refused = partition.submit(Cancel(other, ticket_number=99), event)
     assert [fact.reason for fact in cancelled.facts] == [DAY_REFUND, DAY_REFUND, None]
     # `own_seq` identifies the fact of the command itself, as opposed to the pending refunds.
     cancellation_fact = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]
     assert cancellation_fact.kind is FactKind.REGISTRATION_CANCELLED
-    assert (refused.decision.refusal, refused.decision.own_seq) == (Refusal.UNKNOWN_SEAT, None)
+    assert (refused.decision.refusal, refused.decision.own_seq) == (Refusal.UNKNOWN_TICKET, None)
     days = [fact.registration.payment.refunded_days for fact in refused.facts]
     assert days == [("day-4",), ("day-4", "day-2")]
     assert not partition.submit(RefundDay(other, "day-4"), event, actor=Actor.SYSTEM).facts
@@ -172,7 +171,7 @@ def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, se
     partition.advance_time(1)
     cancelled = partition.submit(CancelDay("day-2", refund=True), event).facts[0]
     partition.submit(
-        AddTicket(order.id, second) if adds else Move(order.id, order.seats[0].number, second), event
+        AddTicket(order.id, second) if adds else Move(order.id, order.items[0].number, second), event
     )
     assert is_in_fan_out(cancelled, partition.registration(order.id)) is (first == "free")
 
@@ -199,12 +198,12 @@ def test_a_declined_application_for_a_cancelled_day_is_not_approved():
     """The applicant would otherwise be charged for a day that does not take place."""
     partition = partition_with_rules()
     tickets = (
-        *SPEC.categories,
+        *SPEC.ticket_types,
         replace(make_ticket_type("second", price_minor=3_000), valid_days=("day-2",)),
     )
-    event = partition.create(replace(SPEC, needs_approval=True, categories=tickets))
+    event = partition.create(replace(SPEC, needs_approval=True, ticket_types=tickets))
     order = partition.registration(partition.registered(event, "second"))
     partition.submit(Decline(order.id, order.person), event)
     partition.submit(CancelDay("day-2", refund=False), event)
     decision = partition.submit(Approve(order.id, order.person), event).decision
-    assert decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
+    assert decision.refusal is Refusal.TICKET_TYPE_NOT_ON_SALE

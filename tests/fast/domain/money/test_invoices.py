@@ -12,7 +12,6 @@ replay and upgrades.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import date
 from random import Random
 from typing import Any
@@ -61,6 +60,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invoice
 from veltrix.domain.statement import statement_of
+from veltrix.domain.values import replace
 from veltrix.features.invoices.content import title_of
 
 # A placeholder for the encrypted personal data that commands carry.
@@ -74,8 +74,8 @@ invoice_line_lists = st.lists(
     st.builds(
         InvoiceLine,
         title=st.just("Ticket"),
-        category=st.just("std"),
-        seats=st.integers(1, 50).map(lambda count: tuple(range(count))),
+        ticket_type=st.just("std"),
+        ticket_numbers=st.integers(1, 50).map(lambda count: tuple(range(count))),
         price_minor=amounts,
         tax_bp=st.sampled_from([0, 250, 700, 810, 1_900, 2_700, 10_000]),
     ),
@@ -97,7 +97,7 @@ def event(partition: Partition) -> str:
     std = make_ticket_type("std", price_minor=14_900, tax_bp=1_900)
     vip = make_ticket_type("vip", price_minor=30_000, tax_bp=1_900)
     return partition.create(
-        event_spec(categories=(std, vip, dinner), payment=PaymentTerms(at_door=True, transfer=TRANSFER))
+        event_spec(ticket_types=(std, vip, dinner), payment=PaymentTerms(at_door=True, transfer=TRANSFER))
     )
 
 
@@ -134,7 +134,7 @@ def test_net_and_tax_add_up_to_the_gross_price(lines: list[InvoiceLine]):
     """No line's net amount may be more than a cent off its exact value."""
     sums = rate_sums(lines)
     assert sum(rate_sum.gross_minor for rate_sum in sums) == sum(
-        line.price_minor * len(line.seats) for line in lines
+        line.price_minor * len(line.ticket_numbers) for line in lines
     )
     for rate_sum in sums:
         assert rate_sum.net_minor + rate_sum.tax_minor == rate_sum.gross_minor
@@ -143,7 +143,7 @@ def test_net_and_tax_add_up_to_the_gross_price(lines: list[InvoiceLine]):
     nets = line_nets(lines)
     assert sum(nets) == net_total(lines)
     for line, net_minor in zip(lines, nets, strict=True):
-        exact = line.price_minor * len(line.seats) * 10_000 / (10_000 + line.tax_bp)
+        exact = line.price_minor * len(line.ticket_numbers) * 10_000 / (10_000 + line.tax_bp)
         assert abs(net_minor - exact) <= 1 + exact * 1e-12
 
 
@@ -170,7 +170,9 @@ def test_invoice_groups_equal_tickets_splits_tax_parts_and_is_due_with_the_hold(
     registration = partition.registration(partition.registered(event, "std", "std", addons=((0, "dinner"),)))
     issue_invoice(partition, registration)
     [invoice] = partition.registration(registration.id).invoices or ()
-    assert [(line.title, len(line.seats), line.price_minor, line.tax_bp) for line in invoice.lines] == [
+    assert [
+        (line.title, len(line.ticket_numbers), line.price_minor, line.tax_bp) for line in invoice.lines
+    ] == [
         ("Std", 2, 14_900, 1_900),
         ("Dinner", 1, 1_500, 1_900),
         ("Dinner – food", 1, 3_000, 700),
@@ -187,7 +189,7 @@ def test_partial_refund_replaces_the_invoice(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 29_800)
     issue_invoice(partition, registration)
-    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.items[0].number), event)
     assert documents(partition, registration) == [("HC27-0001", 29_800)]
     record_payment(partition, registration, -10_000)
     assert documents(partition, registration)[1:] == [("HC27-0002", -29_800), ("HC27-0003", 19_800)]
@@ -201,7 +203,7 @@ def test_remainder_is_labelled_kept_only_after_the_organizer_decides(partition, 
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 29_800)
     issue_invoice(partition, registration)
-    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.items[0].number), event)
     record_payment(partition, registration, -10_000)
     if decides:
         assert (
@@ -221,11 +223,11 @@ def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_
     """`worth_minor` is the value that a donation receipt says the donor received."""
     partition = partition_with_rules(version)
     gala = make_ticket_type("std", price_minor=25_000, worth_minor=8_000)
-    event = partition.create(event_spec(categories=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
+    event = partition.create(event_spec(ticket_types=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 50_000)
     issue_invoice(partition, registration)
-    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.items[0].number), event)
     record_payment(partition, registration, -12_500)
     lines = current_invoice(partition.registration(registration.id)).lines
     assert [line.worth_minor for line in lines] == [kept_worth_minor, 8_000]
@@ -236,10 +238,10 @@ def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     """Rules 8 mistook ticket 1000 for one of another occurrence. A change under newer rules fixes that."""
     partition = partition_with_rules(version)
     spec = event_spec(
-        categories=(make_ticket_type("std", price_minor=14_900),), payment=PaymentTerms(at_door=True)
+        ticket_types=(make_ticket_type("std", price_minor=14_900),), payment=PaymentTerms(at_door=True)
     )
     event = partition.create(spec)
-    partition.state_of(event).next_seat = 1_000
+    partition.state_of(event).next_ticket_number = 1_000
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
     record_payment(partition, registration, 100)
@@ -324,7 +326,7 @@ def test_expired_hold_cancels_the_invoice_and_late_payment_issues_a_new_one(part
 def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(partition: Partition):
     std = make_ticket_type("std", price_minor=14_900, tax_bp=1_900)
     spec = event_spec(
-        categories=(std,), pools=(PoolSpec("main", capacity=1),), payment=PaymentTerms(transfer=TRANSFER)
+        ticket_types=(std,), pools=(PoolSpec("main", capacity=1),), payment=PaymentTerms(transfer=TRANSFER)
     )
     event = partition.create(spec)
     registration = partition.registration(partition.registered(event, "std"))
@@ -360,11 +362,11 @@ def test_a_transferred_ticket_stays_on_its_invoice(partition: Partition, event: 
     registration = partition.registration(partition.registered(event, "std", "std", addons=((1, "dinner"),)))
     record_payment(partition, registration, 34_300)
     issue_invoice(partition, registration)
-    ticket = registration.seats[1].number
+    ticket = registration.items[1].number
     submit_as_buyer(
         partition, registration, commands.Transfer(registration.id, "colleague", ENCRYPTED_PAYLOAD, ticket)
     )
-    partition.submit(commands.Move(registration.id, registration.seats[0].number, "vip"), event)
+    partition.submit(commands.Move(registration.id, registration.items[0].number, "vip"), event)
     assert documents(partition, registration) == [("HC27-0001", 34_300)]
     assert partition.registration(received_id(registration.id, ticket)).invoices is UNSET
 
@@ -385,7 +387,7 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
 
     assert request_invoice(holder_order, holder_version=2) is Refusal.NOT_ACTIVE
     assert request_invoice(buyer_order, holder_version=2) is Refusal.ORGANIZER_MUST_CHANGE
-    partition.submit(commands.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+    partition.submit(commands.ChooseAddOn(registration.id, registration.items[0].number, "dinner"), event)
     assert request_invoice(holder_order, holder_version=1) is Refusal.LINK_REPLACED
     assert request_invoice(holder_order, holder_version=2) is None
     partition.submit(commands.Cancel(registration.id), event)
@@ -409,7 +411,7 @@ def transfer_under_rules_10(partition: Partition, event: str) -> tuple[Registrat
     registration = partition.registration(partition.registered(event, "std", "vip"))
     record_payment(partition, registration, 44_900)
     issue_invoice(partition, registration)
-    ticket = registration.seats[1].number
+    ticket = registration.items[1].number
     submit_as_buyer(
         partition, registration, commands.Transfer(registration.id, "colleague", ENCRYPTED_PAYLOAD, ticket)
     )
@@ -444,7 +446,7 @@ def test_refund_for_a_cancelled_event_cancels_the_invoice(partition: Partition, 
 def test_invoice_is_refused_for_a_single_ticket_link_or_an_inactive_order(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
     by_ticket = issue_invoice(
-        partition, registration, actor=Actor.REGISTRANT, holder=1, seat=registration.seats[0].number
+        partition, registration, actor=Actor.REGISTRANT, holder=1, ticket_number=registration.items[0].number
     )
     assert by_ticket.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     partition.submit(commands.ReleaseHold(registration.id), event)
@@ -460,7 +462,7 @@ def test_corrections_stop_at_the_document_limit(
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
     for key in ("vip", "std", "vip", "std"):
-        partition.submit(commands.Move(registration.id, registration.seats[0].number, key), event)
+        partition.submit(commands.Move(registration.id, registration.items[0].number, key), event)
     assert [total for _, total in documents(partition, registration)] == [14_900, -14_900, 30_000, -30_000]
     assert issue_invoice(partition, registration).decision.refusal is Refusal.PAYMENT_REFUSED
 
@@ -473,7 +475,7 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
     events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
     # Make ticket numbers cross 1000, which rules version 8 mishandled.
-    partition.state_of(events[1]).next_seat = 990
+    partition.state_of(events[1]).next_ticket_number = 990
     written: dict[str, tuple[Invoice, ...]] = {}
     numbers: dict[str, list[int]] = {event: [] for event in events}
     for _ in range(150):
@@ -501,7 +503,7 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
             written[after.id] = after.invoices
             if any(invoice.order == order_of(after) for invoice in after.invoices[len(before) :]):
                 notified = {addressee.key_id for addressee in addressees(fact)}
-                assert after.box.key_id in notified, (
+                assert after.payload.key_id in notified, (
                     f"nobody gets the documents of {fact.kind}, {fact.reason}"
                 )
             for order in invoiced_orders(after):
@@ -526,7 +528,7 @@ def test_event_changes_appear_only_on_later_documents(partition: Partition, even
     before = partition.registration(registration.id).invoices
     spec = replace(partition.event(event).spec, title=text("Other"), starts_local="2027-05-01T09:00")
     partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event)
-    partition.submit(commands.Move(registration.id, registration.seats[0].number, "vip"), event)
+    partition.submit(commands.Move(registration.id, registration.items[0].number, "vip"), event)
     after = partition.registration(registration.id).invoices or ()
     assert after[:1] == before
     assert [(invoice.title, invoice.starts[-5:]) for invoice in after[1:]] == [
@@ -536,10 +538,10 @@ def test_event_changes_appear_only_on_later_documents(partition: Partition, even
 
 
 def register_with_invoice(
-    partition: Partition, event: str, *categories: str, method: PaymentMethod
+    partition: Partition, event: str, *ticket_types: str, method: PaymentMethod
 ) -> Registration:
     return partition.registration(
-        partition.registered(event, *categories, payment=method, invoice=INVOICE_REQUEST)
+        partition.registered(event, *ticket_types, payment=method, invoice=INVOICE_REQUEST)
     )
 
 
@@ -560,7 +562,7 @@ def test_invoice_requested_at_checkout_is_issued_with_the_registration(
 def test_waitlisted_order_is_invoiced_when_it_is_promoted(partition: Partition):
     event = partition.create(
         event_spec(
-            categories=(make_ticket_type("std", price_minor=14_900),),
+            ticket_types=(make_ticket_type("std", price_minor=14_900),),
             capacity=1,
             waitlist=Waitlist(5),
             payment=PaymentTerms(at_door=True, transfer=TRANSFER),
@@ -588,7 +590,7 @@ def test_receipt_is_issued_only_after_full_payment(partition: Partition, event: 
 
 def test_online_order_is_invoiced_only_after_payment(partition: Partition):
     prices = (make_ticket_type("std", price_minor=14_900),)
-    event = partition.create(event_spec(categories=prices, payment=PaymentTerms(online=OnlinePayment())))
+    event = partition.create(event_spec(ticket_types=prices, payment=PaymentTerms(online=OnlinePayment())))
     registration = register_with_invoice(partition, event, "std", method=PaymentMethod.ONLINE)
     assert (registration.status, registration.invoices) == (RegistrationStatus.HELD, UNSET)
     body = commands.RecordPayment(
@@ -634,7 +636,7 @@ def test_a_part_payment_for_a_hold_is_invoiced_as_it_is_charged(partition, event
 def test_payment_for_an_already_cancelled_ticket_is_not_invoiced(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std", "std"))
     issue_invoice(partition, registration)
-    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.items[0].number), event)
     record_payment(partition, registration, 29_800)
     assert [total for _, total in documents(partition, registration)] == [29_800, -29_800, 14_900]
 
@@ -644,7 +646,7 @@ def test_cancellation_drops_an_unpaid_addon_from_the_invoice_but_keeps_the_paid_
 ):
     registration = partition.registration(partition.registered(event, "std"))
     record_payment(partition, registration, 14_900)
-    partition.submit(commands.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+    partition.submit(commands.ChooseAddOn(registration.id, registration.items[0].number, "dinner"), event)
     issue_invoice(partition, registration)
     partition.submit(commands.Cancel(registration.id), event)
     assert [total for _, total in documents(partition, registration)] == [19_400, -19_400, 14_900]
@@ -659,7 +661,7 @@ def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method
         partition = partition_with_rules(version)
         event = partition.create(
             event_spec(
-                categories=(make_ticket_type("std", price_minor=14_900, tax_bp=1_900),),
+                ticket_types=(make_ticket_type("std", price_minor=14_900, tax_bp=1_900),),
                 payment=PaymentTerms(at_door=True, transfer=TRANSFER),
             )
         )

@@ -29,21 +29,21 @@ ONLINE_PAYMENT_ID = "pay_" + "1" * 32
 class Purchase:
     """Ada's unpaid registration for the first of two occurrences."""
 
-    def __init__(self, *categories, invoice=False, method=PaymentMethod.TRANSFER):
+    def __init__(self, *ticket_types, invoice=False, method=PaymentMethod.TRANSFER):
         self.partition = partition_with_rules()
-        self.categories = categories
+        self.ticket_types = ticket_types
         terms = {
-            "categories": (
+            "ticket_types": (
                 make_ticket_type("std", price_minor=4_000),
                 make_ticket_type("vip", price_minor=7_000),
             ),
             "payment": PaymentTerms(transfer=TRANSFER, online=OnlinePayment()),
-            "seats_per_registration": 4,
+            "tickets_per_registration": 4,
         }
         self.event, self.other = (self.partition.create(event_spec(slug=slug, **terms)) for slug in "ab")
         invoice_request = InvoiceWish("A-", "en", ENCRYPTED_PAYLOAD) if invoice else UNSET
         command = commands.Register(
-            "ada", ENCRYPTED_PAYLOAD, categories, form_version=1, payment=method, invoice=invoice_request
+            "ada", ENCRYPTED_PAYLOAD, ticket_types, form_version=1, payment=method, invoice=invoice_request
         )
         registration = registration_after(self.partition.submit(command, self.event))
         self.id = registration.id
@@ -69,12 +69,12 @@ class Purchase:
             )
         )  # fmt: skip
 
-    def transfer(self, seat=None):
+    def transfer(self, ticket_number=None):
         """Transfer one ticket or the whole registration to Bo, and return the id of Bo's registration."""
         # Transferring a single ticket creates a new registration, which is in the second recorded change.
         return (
-            self.submit(commands.Transfer(self.id, "bo", ENCRYPTED_PAYLOAD, seat))
-            .facts[seat is not None]
+            self.submit(commands.Transfer(self.id, "bo", ENCRYPTED_PAYLOAD, ticket_number))
+            .facts[ticket_number is not None]
             .registration.id
         )
 
@@ -95,14 +95,14 @@ class Purchase:
         command = commands.Register(
             old.person,
             ENCRYPTED_PAYLOAD,
-            self.categories,
+            self.ticket_types,
             form_version=1,
             booking="bok_1",
             order=order_of(old),
         )
         new = registration_after(self.partition.submit(command, self.other))
         old_numbers, new_numbers = (
-            tuple(ticket.number for ticket in registration.seats) for registration in (old, new)
+            tuple(ticket.number for ticket in registration.items) for registration in (old, new)
         )
         self.submit(commands.LeaveOccurrence(old.id, old.person, new.id, old_numbers))
         self.submit(
@@ -121,15 +121,15 @@ class Purchase:
 
 
 @pytest.mark.parametrize("invoice", [False, True])
-@pytest.mark.parametrize("seat", [None, 1])
+@pytest.mark.parametrize("ticket_number", [None, 1])
 @pytest.mark.parametrize("by_holder", [False, True])
 @pytest.mark.parametrize("parts", [(4_000,), (1_000, 3_000)])
 def test_late_balance_payment_reinstates_a_transferred_ticket_on_the_same_order(
-    invoice, seat, by_holder, parts
+    invoice, ticket_number, by_holder, parts
 ):
     purchase = Purchase("vip", invoice=invoice)
     purchase.pay(3_000)
-    recipient_id = purchase.transfer(seat)
+    recipient_id = purchase.transfer(ticket_number)
     charges = purchase.charges(recipient_id)
     purchase.expire(recipient_id)
     assert payable_minor(purchase.get(recipient_id)) == 4_000
@@ -142,11 +142,11 @@ def test_late_balance_payment_reinstates_a_transferred_ticket_on_the_same_order(
     assert (purchase.statement(recipient_id).balance_minor, purchase.charges(recipient_id)) == (0, charges)
 
 
-@pytest.mark.parametrize(("categories", "seat"), [(("std", "vip"), 2), (("vip", "std"), 1)])
-def test_late_balance_payment_covers_both_the_kept_and_the_transferred_ticket(categories, seat):
-    purchase = Purchase(*categories)
+@pytest.mark.parametrize(("ticket_types", "ticket_number"), [(("std", "vip"), 2), (("vip", "std"), 1)])
+def test_late_balance_payment_covers_both_the_kept_and_the_transferred_ticket(ticket_types, ticket_number):
+    purchase = Purchase(*ticket_types)
     purchase.pay(5_000)
-    both = purchase.transfer(seat), purchase.id
+    both = purchase.transfer(ticket_number), purchase.id
     purchase.expire(*both)
     assert sum(payable_minor(purchase.get(registration)) for registration in both) == 6_000
     purchase.pay(6_000)

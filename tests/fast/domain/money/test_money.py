@@ -10,7 +10,6 @@ the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a wor
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -44,6 +43,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 CONFIRMED, HELD, EXPIRED = (
     RegistrationStatus.CONFIRMED,
@@ -86,11 +86,11 @@ def transfer_ticket(
 ) -> Registration:
     """Transfer a ticket and return the new holder's registration."""
     transfer = commands.Transfer(
-        registration.id, person, dummy_payload("cmd_" + "1" * 32), registration.seats[ticket_index].number
+        registration.id, person, dummy_payload("cmd_" + "1" * 32), registration.items[ticket_index].number
     )
     judgement = submit_as_buyer(partition, registration, transfer)
     assert judgement.decision.refusal is None, judgement.decision.detail
-    return partition.registration(received_id(registration.id, registration.seats[ticket_index].number))
+    return partition.registration(received_id(registration.id, registration.items[ticket_index].number))
 
 
 def test_payments_keep_their_source_through_refunds(partition: Partition, event: str):
@@ -151,7 +151,7 @@ def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event:
     record_payment(partition, registration, 30_000)
     for key in ("rust", "dinner"):
         submit_as_buyer(
-            partition, registration, commands.ChooseAddOn(registration.id, registration.seats[0].number, key)
+            partition, registration, commands.ChooseAddOn(registration.id, registration.items[0].number, key)
         )
     record_payment(partition, registration, 3_900)
     partition.advance_time(14 * DAY_S)
@@ -213,7 +213,7 @@ def test_unpaid_transferred_ticket_is_held_for_its_new_holder(partition: Partiti
     assert cleo.hold_deadline_ms == anna.hold_deadline_ms
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
     assert (
-        submit_as_buyer(partition, anna, commands.Cancel(anna.id, seat=1)).decision.refusal
+        submit_as_buyer(partition, anna, commands.Cancel(anna.id, ticket_number=1)).decision.refusal
         is Refusal.NOT_ACTIVE
     )
     assert fact_kinds(record_payment(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
@@ -276,14 +276,14 @@ def test_late_group_payment_also_reinstates_a_transferred_ticket(partition: Part
 def test_transferring_the_unpaid_ticket_confirms_the_paid_remainder(partition: Partition, event: str):
     anna = registration_after(partition.register(event, "std", "std"))
     record_payment(partition, anna, 30_000)
-    transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.seats[1].number)
+    transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.items[1].number)
     judgement = submit_as_buyer(partition, anna, transfer)
     assert fact_kinds(judgement) == [
         FactKind.REGISTRATION_TRANSFERRED,
         FactKind.REGISTRATION_RECEIVED,
         FactKind.REGISTRATION_CONFIRMED,
     ]
-    cleo = received_id(anna.id, anna.seats[1].number)
+    cleo = received_id(anna.id, anna.items[1].number)
     assert judgement.decision.subject == cleo
     assert partition.registration(anna.id).status is CONFIRMED
     assert partition.registration(cleo).status is HELD
@@ -294,15 +294,15 @@ def test_buyer_cannot_cancel_a_transferred_ticket_of_a_waitlisted_party(partitio
     event = partition.create(conference(seats=2))
     partition.registered(event)
     party = registration_after(partition.register(event, "std", "std"))
-    kept, transferred = (ticket.number for ticket in party.seats)
+    kept, transferred = (ticket.number for ticket in party.items)
     submit_as_buyer(
         partition, party, commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), transferred)
     )
     attempt = submit_as_buyer(partition, party, commands.Cancel(party.id, transferred))
-    assert attempt.decision.refusal is Refusal.UNKNOWN_SEAT
+    assert attempt.decision.refusal is Refusal.UNKNOWN_TICKET
     submit_as_buyer(partition, party, commands.Cancel(party.id))
     after = partition.registration(party.id)
-    assert [(ticket.number, ticket.active) for ticket in after.seats] == [(kept, False), (transferred, True)]
+    assert [(ticket.number, ticket.active) for ticket in after.items] == [(kept, False), (transferred, True)]
     assert after.status is CONFIRMED, "there was room for one"
 
 

@@ -9,8 +9,6 @@ notified of a fact. The sample conference sells the tickets `std` (€300) and `
 `rust` (a workshop, €50) and `dinner` (€40).
 """
 
-from dataclasses import replace
-
 import pytest
 from msgspec import UNSET
 
@@ -31,6 +29,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import AddOnStatus, MoneySource, PaymentMethod, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 MINUTE_S = 60
 
@@ -179,7 +178,7 @@ def test_held_addon_expires_only_after_its_open_payment_is_closed(partition: Par
     open_payment(partition, registration)
     record_provider_payment(partition, registration, 30_000)
     chosen = submit_as_buyer(
-        partition, registration, commands.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
+        partition, registration, commands.ChooseAddOn(registration.id, registration.items[0].number, "rust")
     )
     assert addons(registration_after(chosen)) == {"rust": AddOnStatus.HELD}
     open_payment(partition, registration, SECOND_PAYMENT)
@@ -196,10 +195,12 @@ def test_transferred_ticket_keeps_its_payment_despite_the_buyers_unpaid_addon(
     registration = registration_after(partition.register(event, "std", "std"))
     open_payment(partition, registration)
     record_provider_payment(partition, registration, 60_000)
-    own, transferred = (ticket.number for ticket in registration.seats)
+    own, transferred = (ticket.number for ticket in registration.items)
     submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, own, "rust"))
     judgement = submit_as_buyer(
-        partition, registration, commands.Transfer(registration.id, "friend", registration.box, transferred)
+        partition,
+        registration,
+        commands.Transfer(registration.id, "friend", registration.payload, transferred),
     )
     buyer, friend = (fact.registration for fact in judgement.facts)
     assert (buyer.payment.paid_minor, friend.payment.paid_minor) == (30_000, 30_000)

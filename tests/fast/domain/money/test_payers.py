@@ -8,8 +8,6 @@ The sample conference sells the tickets `std` (€300) and `student` (€100), a
 Commands go to an in-memory `Partition`, which returns a decision and its facts.
 """
 
-from dataclasses import replace
-
 import pytest
 from msgspec import UNSET
 
@@ -37,6 +35,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import holder_statement, order_statement
+from veltrix.domain.values import replace
 
 
 @pytest.fixture(params=[10, NEWEST_RULES])
@@ -54,7 +53,7 @@ def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
     partition.submit(commands.ChangeEvent(moved, partition.event(event).version), event)
     for person in "bo", "cy":
         partition.advance_time(1)
-        ticket = registration.seats[0].number
+        ticket = registration.items[0].number
         judgement = partition.submit(
             commands.Transfer(registration.id, person, ENCRYPTED_PAYLOAD, ticket), event
         )
@@ -108,7 +107,7 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
 ):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std", "std", "std"))
-    _, returned, transferred = (ticket.number for ticket in held.seats)
+    _, returned, transferred = (ticket.number for ticket in held.items)
     steps = [
         commands.Transfer(held.id, "bo", ENCRYPTED_PAYLOAD, transferred),
         commands.OpenPayment(held.id, FIRST_PAYMENT_ID),
@@ -123,33 +122,33 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
     assert registrations[received_id(held.id, transferred)].payment.paid_minor == paid_for_bo_minor
 
 
-def buy_and_transfer(partition, event, *categories):
+def buy_and_transfer(partition, event, *ticket_types):
     """Buy tickets online, transfer the registration to Bo and return it."""
-    registration = buy_online(partition, event, *categories)
+    registration = buy_online(partition, event, *ticket_types)
     return registration_after(
         partition.submit(commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD), event)
     )
 
 
-def buy_addon(partition, registration, category="dinner", source=MoneySource.PROVIDER):
+def buy_addon(partition, registration, ticket_type="dinner", source=MoneySource.PROVIDER):
     """Add an add-on to the first ticket, pay for it and return the registration."""
     registration = registration_after(
         submit_as_buyer(
             partition,
             registration,
-            commands.ChooseAddOn(registration.id, registration.seats[0].number, category),
+            commands.ChooseAddOn(registration.id, registration.items[0].number, ticket_type),
         )
     )
     reference = LATER_PAYMENT_ID if source is MoneySource.PROVIDER else ""
     body = commands.RecordPayment(
-        registration.id, registration.person, registration.seats[-1].price_minor, reference, source
+        registration.id, registration.person, registration.items[-1].price_minor, reference, source
     )
     return registration_after(partition.submit(body, registration.event))
 
 
 def cancel_as_holder(partition, registration, ticket_index=None):
     """Cancel the ticket at this index, or all tickets, and return the registration."""
-    number = None if ticket_index is None else registration.seats[ticket_index].number
+    number = None if ticket_index is None else registration.items[ticket_index].number
     return registration_after(
         submit_as_buyer(partition, registration, commands.Cancel(registration.id, number))
     )
@@ -184,7 +183,7 @@ def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
 def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(partition):
     held = registration_after(partition.register(paid_conference(partition), "std"))
     held = registration_after(
-        submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, held.seats[0].number, "rust"))
+        submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, held.items[0].number, "rust"))
     )
     record_online_payment(partition, held, 35_000)
     registration = buy_addon(
@@ -199,11 +198,11 @@ def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(par
 
 def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
     registration = buy_and_transfer(partition, paid_conference(partition), "student")
-    partition.submit(commands.Move(registration.id, registration.seats[0].number, "std"), registration.event)
+    partition.submit(commands.Move(registration.id, registration.items[0].number, "std"), registration.event)
     record_online_payment(partition, registration, 20_000, LATER_PAYMENT_ID)
     registration = registration_after(
         partition.submit(
-            commands.Move(registration.id, registration.seats[0].number, "student"), registration.event
+            commands.Move(registration.id, registration.items[0].number, "student"), registration.event
         )
     )
     assert automatic_refunds(partition, registration) == [0, 20_000]
@@ -213,7 +212,7 @@ def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partiti
     registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition), "std", "std"))
     received = registration_after(
         partition.submit(
-            commands.Transfer(registration.id, "cy", ENCRYPTED_PAYLOAD, registration.seats[1].number),
+            commands.Transfer(registration.id, "cy", ENCRYPTED_PAYLOAD, registration.items[1].number),
             registration.event,
         )
     )
@@ -222,7 +221,7 @@ def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partiti
 
 def test_payment_for_a_ticket_and_its_addon_stays_one_payment_after_a_transfer(partition):
     held = registration_after(partition.register(paid_conference(partition), "std"))
-    ticket = held.seats[0].number
+    ticket = held.items[0].number
     submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, ticket, "rust"))
     record_online_payment(partition, held, 35_000)
     received = registration_after(
@@ -257,7 +256,7 @@ def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(parti
     registration = record_online_payment(partition, buy_online(partition, event), 30_000, LATER_PAYMENT_ID)
     received = registration_after(
         partition.submit(
-            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, registration.seats[0].number), event
+            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, registration.items[0].number), event
         )
     )
     ((_, _, moved_reference),) = held_money(partition, received)
@@ -270,7 +269,7 @@ def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(parti
 def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
     partition = partition_with_rules()
     registration = buy_online(partition, paid_conference(partition), "student", "student")
-    first, second = (seat.number for seat in registration.seats)
+    first, second = (ticket.number for ticket in registration.items)
     partition.submit(commands.Move(registration.id, first, "std"), registration.event)
     received = registration_after(
         partition.submit(
@@ -289,7 +288,7 @@ def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
     )
     received = registration_after(
         submit_as_buyer(
-            partition, received, commands.ChooseAddOn(received.id, received.seats[0].number, "dinner")
+            partition, received, commands.ChooseAddOn(received.id, received.items[0].number, "dinner")
         )
     )
     both = [(partition.event(event), received)]
@@ -299,9 +298,9 @@ def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
     assert (buyer.total_minor, buyer.due_minor, buyer.owed_minor) == (30_000, 0, 30_000)
 
 
-@pytest.mark.parametrize("seat", [None, 1])
+@pytest.mark.parametrize("ticket_number", [None, 1])
 @pytest.mark.parametrize("invoiced", [UNSET, True])
-def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced):
+def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(ticket_number, invoiced):
     """A part payment keeps its payer either way."""
     partition = partition_with_rules()
     event = paid_conference(partition)
@@ -310,7 +309,8 @@ def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced)
     )
     received = registration_after(
         partition.submit(
-            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, seat, invoiced=invoiced), event
+            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, ticket_number, invoiced=invoiced),
+            event,
         )
     )
     assert [charge.order for charge in received.account.charges] == [

@@ -48,8 +48,8 @@ def reference(number: int, event: str = EVENT) -> str:
             arrival=1,
             status=RegistrationStatus.HELD,
             person="p",
-            box=payload,
-            seats=tickets,
+            payload=payload,
+            items=tickets,
             decided_ms=0,
             changed_ms=0,
         )
@@ -78,8 +78,8 @@ def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
         arrival=1,
         status=RegistrationStatus.HELD,
         person="p",
-        box=payload,
-        seats=tickets,
+        payload=payload,
+        items=tickets,
         decided_ms=0,
         changed_ms=0,
     )

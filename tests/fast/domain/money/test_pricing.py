@@ -8,7 +8,6 @@ are in cents.
 from __future__ import annotations
 
 import random
-from dataclasses import replace
 
 import pytest
 
@@ -38,11 +37,12 @@ from veltrix.domain.money.pricing import (
     ticket_types_across_steps,
 )
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 EARLY = make_ticket_type("early", "main", "early", price_minor=1500)
 REGULAR = make_ticket_type("std", price_minor=2000, after="early")
 EVENT_WITH_PRICE_STEPS = event_spec(
-    pools=(PoolSpec("main", capacity=50), PoolSpec("early", capacity=1)), categories=(EARLY, REGULAR)
+    pools=(PoolSpec("main", capacity=50), PoolSpec("early", capacity=1)), ticket_types=(EARLY, REGULAR)
 )
 
 
@@ -50,7 +50,7 @@ def place_order(partition, event, tickets, shown_minor, code=None):
     """Register from a page that showed the total `shown_minor`, and return the judgement."""
     # `OpenEvent` is a placeholder: the real command needs the envelope's id.
     envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
-    keys = tuple(ticket.category for ticket in tickets)
+    keys = tuple(ticket.ticket_type for ticket in tickets)
     envelope.body = body = Register(
         f"person-{partition.envelope_count}", dummy_payload(envelope.id), keys, 1, code
     )
@@ -75,13 +75,15 @@ def place_order(partition, event, tickets, shown_minor, code=None):
 )
 def test_party_overflows_into_the_next_price_step_only_if_that_is_on_sale(early, regular, free, expected):
     """A full venue causes no overflow, and cyclic steps must terminate."""
-    spec = replace(EVENT_WITH_PRICE_STEPS, categories=(replace(EARLY, **early), replace(REGULAR, **regular)))
+    spec = replace(
+        EVENT_WITH_PRICE_STEPS, ticket_types=(replace(EARLY, **early), replace(REGULAR, **regular))
+    )
     assert ticket_types_across_steps(spec, ["early"] * 3, NOW_MS, free) == expected.split()
 
 
 def test_only_the_first_successor_of_a_ticket_type_is_its_price_step():
     spec = replace(
-        EVENT_WITH_PRICE_STEPS, categories=(EARLY, REGULAR, make_ticket_type("student", after="early"))
+        EVENT_WITH_PRICE_STEPS, ticket_types=(EARLY, REGULAR, make_ticket_type("student", after="early"))
     )
     assert [first_step(spec, key) for key in ("std", "student")] == ["early", "student"]
 
@@ -101,7 +103,7 @@ def random_spec(rng):
     sizes = {"main": 99, "early": rng.randint(1, 6), "mid": rng.randint(1, 6), "eat": rng.randint(1, 9)}
     return event_spec(
         pools=tuple(PoolSpec(*size) for size in sizes.items()),
-        categories=(
+        ticket_types=(
             replace(EARLY, window=Window(opens_ms=None, closes_ms=NOW_MS + rng.randrange(1, 9) * 1000)),
             make_ticket_type("mid", "main", "mid", price_minor=1799, after="early"),
             replace(REGULAR, after="mid", minimum_minor=rng.choice([None, 1000])),
@@ -112,7 +114,7 @@ def random_spec(rng):
         # With `locks=False`, tickets can also be bought without the code.
         access_codes=(AccessCode("code", "", rng.choice([None, 1, 3, 7]), keys, discount, locks=False),),
         payment=PaymentTerms(at_door=True),
-        codes_by_category=True,
+        codes_by_ticket_type=True,
         waitlist=rng.choice([None, Waitlist(99)]),
     )
 
@@ -143,7 +145,7 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
                 ticket.addons,
                 None if spec.ticket_type(key).minimum_minor is None else ticket.chosen_minor,
             )
-            for key, ticket in zip(quoted.seats, wanted, strict=True)
+            for key, ticket in zip(quoted.requested_types, wanted, strict=True)
         ]
         code_hash = applied and code.hash
         too_low = place_order(partition, event, tickets, quoted.total_minor - 1, code_hash).decision
@@ -153,5 +155,5 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
         registration = partition.registration(decision.subject)
         assert registration.total_minor() == quoted.total_minor
         assert sorted(
-            (ticket.category, ticket.price_minor) for ticket in registration.seats if ticket.has_place
-        ) == sorted((line.category.key, line.price_minor) for line in quoted.lines if not line.waits)
+            (ticket.ticket_type, ticket.price_minor) for ticket in registration.items if ticket.has_place
+        ) == sorted((line.ticket_type.key, line.price_minor) for line in quoted.lines if not line.waits)

@@ -16,7 +16,7 @@ from veltrix.domain.money.pricing import TicketChoice, marginal_prices, quote
 from veltrix.domain.statement import if_cancelled, statement_of
 
 PRICES = {"kid": 10000, "teen": 15000, "adult": 3333, "baby": 0}
-SIBLING_DISCOUNT = QuantityDiscount(min_tickets=2, percent=20, categories=("kid", "teen"))
+SIBLING_DISCOUNT = QuantityDiscount(min_tickets=2, percent=20, ticket_types=("kid", "teen"))
 GROUP_DISCOUNT = QuantityDiscount(min_tickets=3, percent=10, all_tickets=True)
 AS_BUYER = {"actor": Actor.REGISTRANT, "holder": 1}
 
@@ -31,12 +31,12 @@ class Order:
     def __init__(self, tickets, *discounts, refund=100, paid=100, code=0):
         effect = Discount(DiscountKind.PERCENT, code * 100)
         self.spec = event_spec(
-            categories=tuple(make_ticket_type(key, price_minor=price) for key, price in PRICES.items()),
+            ticket_types=tuple(make_ticket_type(key, price_minor=price) for key, price in PRICES.items()),
             payment=PaymentTerms(at_door=True),
             quantity_discounts=discounts,
             refund_steps=(RefundStep(hours=24, percent=refund),) if refund else (),
             access_codes=(AccessCode("code", discount=effect, locks=False),) if code else (),
-            codes_by_category=True,
+            codes_by_ticket_type=True,
         )
         self.partition = partition_with_rules()
         self.event = self.partition.create(self.spec)
@@ -76,21 +76,24 @@ def test_each_ticket_gets_its_best_discount(tickets, discounts, code, prices):
     assert Order(tickets.split(), *discounts, code=code).prices == prices
 
 
-@pytest.mark.parametrize("seat", [1, 2])
+@pytest.mark.parametrize("ticket_number", [1, 2])
 @pytest.mark.parametrize("refund", [100, 50])
-def test_refund_is_the_same_whichever_sibling_cancels(seat, refund):
+def test_refund_is_the_same_whichever_sibling_cancels(ticket_number, refund):
     """Two tickets cost 8,000 cents more than one, and the refund percentage applies to that difference."""
     order = Order(["kid", "kid"], SIBLING_DISCOUNT, refund=refund)
-    order.send(Cancel(order.id, seat), **AS_BUYER)
+    order.send(Cancel(order.id, ticket_number), **AS_BUYER)
     assert (order.prices, order.statement.owed_minor) == ([10000], 80 * refund)
 
 
 def test_transfers_and_organizer_cancellations_do_not_reprice_the_order():
     """Those tickets still count towards the discount when the buyer later cancels another."""
     order = Order(["kid"] * 4, GROUP_DISCOUNT)
-    order.send(Cancel(order.id, seat=1))
-    order.send(Transfer(registration=order.id, person="bob", box=dummy_payload("bob"), seat=2), **AS_BUYER)
-    order.send(Cancel(order.id, seat=3), **AS_BUYER)
+    order.send(Cancel(order.id, ticket_number=1))
+    order.send(
+        Transfer(registration=order.id, person="bob", payload=dummy_payload("bob"), ticket_number=2),
+        **AS_BUYER,
+    )
+    order.send(Cancel(order.id, ticket_number=3), **AS_BUYER)
     assert order.prices == [9000]
 
 
@@ -98,7 +101,7 @@ def test_added_ticket_earns_the_discount_and_a_downgrade_forfeits_it():
     order = Order(["kid"], SIBLING_DISCOUNT)
     order.send(AddTicket(order.id, "kid"))
     assert order.prices == [10000, 8000]
-    order.send(Move(order.id, seat=1, category="baby"), **AS_BUYER)
+    order.send(Move(order.id, ticket_number=1, ticket_type="baby"), **AS_BUYER)
     assert order.prices == [0, 10000]
 
 
@@ -119,7 +122,7 @@ def test_losing_a_discount_by_cancelling_never_raises_the_total(tickets, discoun
         preview = if_cancelled(
             order.partition.event(order.event),
             order.registration,
-            order.registration.seats[number - 1],
+            order.registration.items[number - 1],
             now_ms,
         )
         order.send(Cancel(order.id, number), **AS_BUYER)
@@ -127,7 +130,7 @@ def test_losing_a_discount_by_cancelling_never_raises_the_total(tickets, discoun
         assert after.total_minor <= before.total_minor and after.due_minor <= before.due_minor
         assert preview.account == order.registration.account
         if refund == 100:
-            rest = [TicketChoice(ticket.category) for ticket in order.registration.tickets()]
+            rest = [TicketChoice(ticket.ticket_type) for ticket in order.registration.tickets()]
             assert after.total_minor == min(
                 before.total_minor, quote(order.spec, rest, now_ms, {}).total_minor
             )

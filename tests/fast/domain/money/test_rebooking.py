@@ -8,8 +8,6 @@ Commands go to an in-memory `Partition`, which returns a decision and its facts.
 cents.
 """
 
-from dataclasses import replace
-
 import pytest
 from msgspec import UNSET
 
@@ -27,14 +25,15 @@ from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import if_rebooked, statement_of
+from veltrix.domain.values import replace
 
 EVENING = event_spec(
-    categories=(
+    ticket_types=(
         make_ticket_type("std", price_minor=4_000),
         make_ticket_type("meal", price_minor=1_500, addon_to=()),
     ),
     payment=PaymentTerms(online=OnlinePayment()),
-    seats_per_registration=4,
+    tickets_per_registration=4,
     # Buyers may transfer and cancel their tickets.
     passing_on=True,
     returning=True,
@@ -84,7 +83,7 @@ class RebookingScenario:
         """Hold the same seats at the second occurrence, and leave the first."""
         old = self.get(self.old)
         addons = tuple(
-            commands.ChosenAddOn(seat=0, category=ticket.category)
+            commands.ChosenAddOn(ticket_number=0, ticket_type=ticket.ticket_type)
             for ticket in old.active_tickets()
             if ticket.addon
         )
@@ -181,7 +180,7 @@ def test_each_ticket_and_addon_keeps_its_payer():
     scenario = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
     scenario.pay(8_000, "ada's card")
     scenario.submit(commands.Transfer(scenario.old, "bob", dummy_payload("cmd_bob")))
-    scenario.submit(commands.ChooseAddOn(scenario.old, seat=1, category="meal"))
+    scenario.submit(commands.ChooseAddOn(scenario.old, ticket_number=1, ticket_type="meal"))
     scenario.pay(1_500, "bob's card")
     scenario.leave()
     scenario.join()

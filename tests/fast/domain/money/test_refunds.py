@@ -12,8 +12,6 @@ Commands go to an in-memory `Partition`, which returns a decision and its facts.
 revision of the business rules; old versions stay in use for replay and upgrades.
 """
 
-from dataclasses import replace
-
 import pytest
 from msgspec import UNSET
 
@@ -42,6 +40,7 @@ from veltrix.domain.orders.registration import MoneySource, PaymentMethod, Payme
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import granted_refund_minor, if_cancelled, if_decided, statement_of
 from veltrix.domain.validation.event import check_spec
+from veltrix.domain.values import replace
 
 
 @pytest.fixture
@@ -67,7 +66,7 @@ def test_cancelling_one_of_two_tickets_leaves_the_other_paid(partition: Partitio
     set_days_before_event(partition, event, 10)
     after = registration_after(
         submit_as_buyer(
-            partition, registration, commands.Cancel(registration.id, registration.seats[0].number)
+            partition, registration, commands.Cancel(registration.id, registration.items[0].number)
         )
     )
     assert (after.total_minor(), after.payment.paid_minor) == (45_000, 60_000)
@@ -102,14 +101,14 @@ def test_organizer_decides_the_refund_if_there_are_no_terms(partition: Partition
     event = paid_conference(partition, refund_steps=())
     registration = buy_online(partition, event)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
-    assert after.seats[0].kept_minor is UNSET
+    assert after.items[0].kept_minor is UNSET
     registration = buy_online(partition, event)
     after = registration_after(partition.submit(commands.Cancel(registration.id), event))
-    assert after.seats[0].kept_minor is UNSET
+    assert after.items[0].kept_minor is UNSET
     assert (
         partition.submit(commands.ReturnMoney(registration.id), event)
         .facts[0]
-        .registration.seats[0]
+        .registration.items[0]
         .kept_minor
         == 0
     )
@@ -218,7 +217,7 @@ def test_part_of_the_refunded_amount_can_fail(partition: Partition):
 def test_transferred_ticket_keeps_its_payer_and_refund_terms(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    body = commands.Transfer(registration.id, "another", registration.box, registration.seats[0].number)
+    body = commands.Transfer(registration.id, "another", registration.payload, registration.items[0].number)
     received = partition.submit(body, event).facts[1].registration
     assert [line.by_previous_holder for line in statement(partition, received).payments] == [True]
     assert received.payment.promised == registration.payment.promised
@@ -395,7 +394,7 @@ def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
     set_days_before_event(partition, event, 2)
     partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -10_000, accept_less=True)
-    assert (after.seats[0].price_minor, after.total_minor()) == (30_000, 20_000)
+    assert (after.items[0].price_minor, after.total_minor()) == (30_000, 20_000)
 
 
 def test_reversing_and_re_recording_a_payment_preserves_the_fee():
@@ -424,7 +423,7 @@ def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_un
     registration = buy_online(partition, event, "std", "std")
     set_days_before_event(partition, event, days)
     after = registration_after(
-        partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
+        partition.submit(commands.Cancel(registration.id, registration.items[0].number), event)
     )
     assert automatic_refunds(partition, after) == [expected_minor, 0]
     after = record_online_payment(partition, after, -expected_minor)
@@ -440,7 +439,7 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     partition = partition_with_rules()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    for days, ticket in zip((8, 2), registration.seats, strict=True):
+    for days, ticket in zip((8, 2), registration.items, strict=True):
         set_days_before_event(partition, event, days)
         partition.submit(commands.Cancel(registration.id, ticket.number), event)
     assert (
@@ -505,8 +504,8 @@ def test_cancellation_preview_matches_the_result(partition: Partition, days):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
     set_days_before_event(partition, event, days)
-    number = registration.seats[1].number
-    preview = if_cancelled(partition.event(event), registration, registration.seats[1], partition.now_ms)
+    number = registration.items[1].number
+    preview = if_cancelled(partition.event(event), registration, registration.items[1], partition.now_ms)
     after = registration_after(
         submit_as_buyer(partition, registration, commands.Cancel(registration.id, number))
     )
@@ -529,7 +528,7 @@ def test_a_cheaper_ticket_follows_the_refund_terms(partition: Partition, terms, 
     registration = buy_online(partition, event)
     set_days_before_event(partition, event, days)
     submit_as_buyer(
-        partition, registration, commands.Move(registration.id, registration.seats[0].number, "student")
+        partition, registration, commands.Move(registration.id, registration.items[0].number, "student")
     )
     sums = statement(partition, registration)
     assert (sums.owed_minor, sums.undecided_minor, sums.fee_minor) == owed_undecided_fee
@@ -543,7 +542,7 @@ def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partiti
     registration = buy_online(partition, event)
     set_days_before_event(partition, event, 8)
     submit_as_buyer(
-        partition, registration, commands.Move(registration.id, registration.seats[0].number, "student")
+        partition, registration, commands.Move(registration.id, registration.items[0].number, "student")
     )
     submit_as_buyer(partition, registration, commands.Cancel(registration.id))
     assert statement(partition, registration).fee_minor == 15_000
@@ -552,7 +551,7 @@ def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partiti
 def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    submit_as_buyer(partition, registration, commands.Cancel(registration.id, registration.seats[0].number))
+    submit_as_buyer(partition, registration, commands.Cancel(registration.id, registration.items[0].number))
     ids = (registration.id, registration.person)
     money = (30_000, MoneySource.TRANSFER, "")
     assert (
@@ -575,7 +574,7 @@ def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Part
 def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    first, second = (ticket.number for ticket in registration.seats)
+    first, second = (ticket.number for ticket in registration.items)
     submit_as_buyer(partition, registration, commands.Cancel(registration.id, second))
     ids = (registration.id, registration.person, "r1")
     money = (30_000, MoneySource.PROVIDER, FIRST_PAYMENT_ID)
@@ -592,7 +591,7 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
 def test_percentage_of_the_price_spares_donations_since_rules_14(rules, owed_minor):
     partition = partition_with_rules(rules)
     gift = replace(make_ticket_type("gift", price_minor=2500), admits=0, pools=())
-    event = paid_conference(partition, categories=(make_ticket_type("std", price_minor=4000), gift))
+    event = paid_conference(partition, ticket_types=(make_ticket_type("std", price_minor=4000), gift))
     order = buy_online(partition, event, "std", "gift")
     assert granted_refund_minor(partition.event(event), order, 20, rules) == owed_minor
     partition.submit(commands.ReturnMoney(order.id, percent=20), event)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from dataclasses import replace
 
 import pytest
 from msgspec import UNSET
@@ -27,17 +26,18 @@ from veltrix.domain.events.event import (
 from veltrix.domain.money.unpaid import paid_capacity
 from veltrix.domain.orders.registration import ACTIVE, Origin, PaymentMethod, RegistrationStatus
 from veltrix.domain.outcomes import UNPAID_REFUSALS
+from veltrix.domain.values import replace
 
 PRICE = 1_000
 SPEC = event_spec(
     40,
-    categories=(make_ticket_type("std", price_minor=PRICE), make_ticket_type("free")),
-    seats_per_registration=4,
+    ticket_types=(make_ticket_type("std", price_minor=PRICE), make_ticket_type("free")),
+    tickets_per_registration=4,
     waitlist=Waitlist(20),
     payment=PaymentTerms(
         at_door=True, transfer=BankTransfer("Club", "DE89370400440532013000", days=14), online=OnlinePayment()
     ),
-    unpaid_limit=UnpaidLimit(network_percent=30, mailbox_seats=6),
+    unpaid_limit=UnpaidLimit(network_percent=30, mailbox_tickets=6),
 )
 # A network may reserve 30% of the 40 seats, or half of them including provisional orders.
 MAILBOX_LIMIT, NETWORK_LIMIT, NETWORK_PROVISIONAL_LIMIT = 6, 12, 20
@@ -149,7 +149,7 @@ def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, o
     """`orders` lists ticket counts from one network. An order may have up to ten tickets."""
     partition = partition_with_rules()
     actual = []
-    event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), seats_per_registration=10))
+    event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), tickets_per_registration=10))
     for number, ticket_count in enumerate(orders):
         origin = Origin("network", f"mailbox {number}")
         decision = partition.register(
@@ -197,6 +197,6 @@ def test_the_capacity_counts_shared_pools_once_and_free_tickets_never(pools_by_t
     ]
     pools = tuple(PoolSpec(*size) for size in sizes.items())
     assert (
-        paid_capacity(replace(SPEC, pools=pools, categories=(*priced, make_ticket_type("free", "stream"))))
+        paid_capacity(replace(SPEC, pools=pools, ticket_types=(*priced, make_ticket_type("free", "stream"))))
         == capacity
     )

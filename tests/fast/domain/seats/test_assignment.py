@@ -5,7 +5,6 @@ tickets. `hall` is the seating plan. Commands go to an in-memory `Partition`, wh
 facts.
 """
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -19,6 +18,7 @@ from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.domain.seats.validation import with_hall_capacities
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.reserved_seats import ReservedSeatChecker
 
 # Rows A and B are in the capacity pool `front`, and C and D in `back`. `_` is an aisle; a suffix `x` would
@@ -33,7 +33,7 @@ TICKET_TYPES = (
 )
 PAYMENT_TERMS = PaymentTerms(transfer=BankTransfer("Club", "DE89370400440532013000", days=3))
 SPEC = with_hall_capacities(
-    event_spec(hall=HALL, categories=TICKET_TYPES, waitlist=Waitlist(3), payment=PAYMENT_TERMS), None
+    event_spec(hall=HALL, ticket_types=TICKET_TYPES, waitlist=Waitlist(3), payment=PAYMENT_TERMS), None
 )
 
 
@@ -50,7 +50,7 @@ class Sale:
     def buy(self, *requested_seats, **options):
         """Order one `std` ticket for each requested seat, and return the unpaid registration."""
         order = self.partition.registered(
-            self.event, *["std"] * len(requested_seats), spots=requested_seats, **options
+            self.event, *["std"] * len(requested_seats), seats=requested_seats, **options
         )
         return self.partition.registration(order)
 
@@ -72,13 +72,13 @@ class Sale:
         keys = [random.choice(TICKET_TYPES).key for _ in range(random.randint(1, 4))]
         seats = tuple(random.choices(list(parse_hall(HALL).seats), k=4))
         if roll < 0.2 or not orders:
-            return self.partition.register(self.event, *keys, spots=random.choice([seats[: len(keys)], ()]))
+            return self.partition.register(self.event, *keys, seats=random.choice([seats[: len(keys)], ()]))
         if roll < 0.23:
             return self.change_hall(HALL + random.choice(["", "x", " 8"]))
         order = random.choice(orders)
         if roll < 0.35:
             return self.expire(order)
-        ticket_number = random.choice(order.seats).number
+        ticket_number = random.choice(order.items).number
         candidates = [
             commands.Cancel(order.id, random.choice([ticket_number, None])),
             commands.Move(order.id, ticket_number, keys[0]),
@@ -112,10 +112,10 @@ def test_random_sales_keep_the_seat_invariants():
 
 
 @pytest.mark.parametrize(
-    ("meanwhile", "spot", "wished"),
+    ("meanwhile", "seat", "wished"),
     [("nothing", "/B/8", None), ("resold", "/B/7", "/B/8"), ("no plan", None, None)],
 )
-def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, wished):
+def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, seat, wished):
     sale = Sale()
     order = sale.buy("/B/8")
     sale.expire(order)
@@ -124,16 +124,18 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
     elif meanwhile == "no plan":
         sale.change_hall(None)
     (fact,) = sale.submit(commands.RecordPayment(order.id, order.person, amount_minor=1000)).facts
-    (ticket,) = fact.registration.seats
+    (ticket,) = fact.registration.items
     assert fact.reason == LATE_PAYMENT
-    assert (ticket.spot or None) == spot
-    assert (ticket.wished_spot or None) == wished
+    assert (ticket.seat or None) == seat
+    assert (ticket.wished_seat or None) == wished
 
 
 def test_ticket_type_change_that_confirms_a_hold_assigns_one_seat():
     """Changing to the free `back` type also confirms the order. Both facts must name the same seat."""
     sale = Sale()
-    moved, confirmed = sale.submit(commands.Move(sale.buy("/A/1").id, seat=1, category="back")).facts
+    moved, confirmed = sale.submit(
+        commands.Move(sale.buy("/A/1").id, ticket_number=1, ticket_type="back")
+    ).facts
     assert moved.registration.reserved_seats() == confirmed.registration.reserved_seats() == {1: "/C/4"}
 
 
@@ -145,7 +147,7 @@ def test_added_ticket_is_seated_beside_its_party_even_if_that_isolates_a_seat():
 
 def test_draw_winners_get_the_best_seats_in_drawn_order_regardless_of_requests():
     draw = PartitionDraw(3, hall="[main]\nA-C: 1")
-    entries = [draw.enter(spots=("/C/1",)) for _ in range(4)]
+    entries = [draw.enter(seats=("/C/1",)) for _ in range(4)]
     draw.finish()
     orders = sorted(map(draw.partition.registration, entries), key=lambda order: order.entry.place)
     assert [list(order.reserved_seats().values()) for order in orders] == [["/A/1"], ["/B/1"], ["/C/1"], []]
@@ -159,12 +161,12 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
     assert fact.registration.reserved_seats() == {1: "/A/1", 2: "/A/3", 3: "/A/2"}
     assert fact.registration.hold_deadline_ms == order.hold_deadline_ms
     notified = [addressee.key_id for addressee in addressees(fact) if addressee.kind is NoticeKind.TICKET]
-    assert notified == [ticket.box.key_id for ticket in order.seats[1:]]
+    assert notified == [ticket.payload.key_id for ticket in order.items[1:]]
 
 
 @pytest.mark.parametrize(("may_choose", "refusal"), [(False, Refusal.ORGANIZER_MUST_CHANGE), (True, None)])
 def test_buyers_can_change_seats_only_if_seat_choice_is_enabled(may_choose, refusal):
-    sale = Sale(replace(SPEC, choose_spots=may_choose))
+    sale = Sale(replace(SPEC, choose_seats=may_choose))
     change = commands.ChangeSeats(sale.buy("/A/1").id, (1,), ("/A/2",))
     assert sale.submit(change, actor=commands.Actor.REGISTRANT, holder=1).decision.refusal is refusal
 
@@ -189,9 +191,9 @@ def test_a_pool_with_tickets_cannot_become_numbered():
     ("changes", "code"),
     [
         ({"hall": HALL + " 8"}, "hall_capacity"),
-        ({"categories": (make_ticket_type("std", "front", "back"),)}, "hall_pools"),
+        ({"ticket_types": (make_ticket_type("std", "front", "back"),)}, "hall_pools"),
         (
-            {"categories": (make_ticket_type("std"), make_ticket_type("meal", "back", addon_to=()))},
+            {"ticket_types": (make_ticket_type("std"), make_ticket_type("meal", "back", addon_to=()))},
             "hall_pools",
         ),
     ],

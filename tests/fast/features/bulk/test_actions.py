@@ -165,10 +165,10 @@ EVENT_WITH_WORKSHOPS = {
 
 async def register_for_workshop(platform, event, *names):
     """Create paid registrations with the workshop add-on and return their ids by name."""
-    seats = [{"category": "std", "addons": ["rust"]}]
+    tickets = [{"category": "std", "addons": ["rust"]}]
     ids = {}
     for name in names:
-        registration = (await platform.register(event, order_body(name) | {"seats": seats})).json()[
+        registration = (await platform.register(event, order_body(name) | {"seats": tickets})).json()[
             "registration"
         ]
         ids[name] = registration["id"]
@@ -196,10 +196,10 @@ async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
         finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 3}
         for registration_id in ids.values():
-            seats = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            tickets = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]["seats"]
-            assert [seat["status"] for seat in seats] == ["active", "cancelled"]
+            assert [ticket["status"] for ticket in tickets] == ["active", "cancelled"]
         late = await platform.register(
             event, order_body("Eve") | {"seats": [{"category": "std", "addons": ["rust"]}]}
         )
@@ -215,10 +215,10 @@ async def test_moving_workshop_tickets_applies_the_new_price():
         finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 2}
         for registration_id in ids.values():
-            seats = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            tickets = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]["seats"]
-            assert [seat["category"] for seat in seats] == ["std", "go"]
+            assert [ticket["category"] for ticket in tickets] == ["std", "go"]
 
 
 @pytest.mark.parametrize(("action", "refund_minor"), [("move_tickets", 400), ("cancel_tickets", 4000)])

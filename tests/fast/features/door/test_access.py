@@ -117,9 +117,9 @@ async def test_group_walk_in_is_sold_checked_in_and_undone_as_one_order():
         assert sold["payment"]["due_minor"] == 0
         assert (await door.post(path, json=body)).json() == sold
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [bool(seat["checked_in_at"]) for seat in row["seats"]] == [True] * 4
+        assert [bool(ticket["checked_in_at"]) for ticket in row["seats"]] == [True] * 4
         assert row["payment"]["paid_minor"] == 10000
         assert (await door.post(path, json=body | {"undo": True})).status_code == 200
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [seat["checked_in_at"] for seat in row["seats"]] == [None] * 4
+        assert [ticket["checked_in_at"] for ticket in row["seats"]] == [None] * 4
         assert (row["status"], row["payment"]["paid_minor"]) == ("cancelled", 0)

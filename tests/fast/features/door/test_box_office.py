@@ -177,12 +177,12 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
         online = (await platform.register(till.event, body)).json()
         order = online["registration"]
         await till.post("door-payments", registration=order["id"], amount_minor=sale["paid_minor"])
-        for code, seat in zip(sale["codes"], order["seats"], strict=True):
+        for code, ticket in zip(sale["codes"], order["seats"], strict=True):
             preview = await till.post("door-refunds", ticket=code, dry_run=True)
             assert await till.post("door-refunds", ticket=code) == preview
             refunded_minor += preview["cash_minor"]
             path = f"/v1/registrations/{online['link']}"
-            (await platform.public.post(f"{path}/cancel", json={"seat": seat["number"]})).raise_for_status()
+            (await platform.public.post(f"{path}/cancel", json={"seat": ticket["number"]})).raise_for_status()
             payment = (await platform.public.get(path)).json()["registration"]["payment"]
             assert refunded_minor == payment.get("refund_minor", 0)
 
@@ -258,22 +258,22 @@ def test_card_terminal_payment_needs_rules_12():
 @pytest.mark.parametrize(("rules", "is_refused"), [(12, False), (13, True)])
 async def test_sale_is_refused_from_rules_13_if_its_addon_slot_is_full(rules, is_refused):
     """Rules 12 took the money for the ticket anyway. An empty `addon_to` means an add-on to any ticket."""
-    categories = [
+    ticket_types = [
         {"key": "std", "pools": ["main"], "price": {"amount_minor": 2500}},
         {"key": "meal", "pools": ["meals"], "addon_to": []},
     ]
     pools = [{"key": key, "capacity": 9} for key in ("main", "meals")]
     programme = [programme_item("meal", "12:00", "meal", capacity=1)]
-    async with two_tills(rules, pools=pools, categories=categories, programme=programme) as (_, till, _):
-        seats = [{"category": "std", "addons": [{"category": "meal", "slot": "meal/1"}]}]
-        first, second = [await till.post("door-sales", seats=seats, paid_by="at_door") for _ in range(2)]
+    async with two_tills(rules, pools=pools, categories=ticket_types, programme=programme) as (_, till, _):
+        tickets = [{"category": "std", "addons": [{"category": "meal", "slot": "meal/1"}]}]
+        first, second = [await till.post("door-sales", seats=tickets, paid_by="at_door") for _ in range(2)]
         assert first["paid_minor"] == 2500
         assert (second == "full") == is_refused
 
 
 async def test_summary_does_not_count_a_donation_as_a_ticket():
     price = {"amount_minor": 500, "currency": "EUR"}
-    categories = [{"key": "std", "price": price}, {"key": "gift", "price": price, "admits": 0}]
-    async with two_tills(categories=categories) as (_, till, _):
+    ticket_types = [{"key": "std", "price": price}, {"key": "gift", "price": price, "admits": 0}]
+    async with two_tills(categories=ticket_types) as (_, till, _):
         await till.post("door-sales", seats=[{"category": "std"}, {"category": "gift"}], paid_by="at_door")
         assert await till.totals() == [("at_door", "payment", 1, 1000)]

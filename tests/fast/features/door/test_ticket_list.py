@@ -48,8 +48,8 @@ async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
     async with running_platform() as platform:
         event = await platform.open_event(check_in_lists=CHECK_IN_LISTS)
         other_event = await platform.open_event(title="Other party")
-        (seat,) = (await platform.register(event)).json()["registration"]["seats"]
-        code = seat["ticket"]
+        (ticket,) = (await platform.register(event)).json()["registration"]["seats"]
+        code = ticket["ticket"]
         door = platform.client(await platform.new_key("check-in"))
         url = ticket_url("https://example.org", event, code)
         first = (await post_scan(door, event, "a", ticket=url, list="day-1")).json()
@@ -64,23 +64,23 @@ async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
             wrong_event = (await post_scan(door, other_event, "e", ticket=text)).json()
             assert wrong_event["other_event"] == {"id": event, "title": "Party"}
         # A key with only the "check-in" scope must present the code, not just the ticket's number.
-        assert (await post_scan(door, event, "f", seat=seat["number"], holder=1)).status_code == 403
+        assert (await post_scan(door, event, "f", seat=ticket["number"], holder=1)).status_code == 403
 
 
 async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
     """Devices recognize a ticket by a keyed hash of its code, and fetch changes incrementally."""
     async with running_platform() as platform:
         event = await platform.open_event(payment={"at_door": True})
-        (seat,) = (await platform.register(event)).json()["registration"]["seats"]
+        (item,) = (await platform.register(event)).json()["registration"]["seats"]
         door = platform.client(await platform.new_key("door"))
         tickets, cursor, key = await sync_tickets(door, event)
-        ticket = tickets[seat["number"]]
+        ticket = tickets[item["number"]]
         assert (ticket["name"], ticket["status"], ticket["due_minor"]) == ("Ada", "valid", 2500)
         # The list has only the first 24 hex digits of the hash.
-        expected = hmac.digest(bytes.fromhex(key), seat["ticket"].encode(), "sha256").hex()[:24]
+        expected = hmac.digest(bytes.fromhex(key), item["ticket"].encode(), "sha256").hex()[:24]
         assert ticket["code"] == expected
-        assert "example.org" not in str(tickets) and seat["ticket"] not in str(tickets)
-        number = seat["number"]
+        assert "example.org" not in str(tickets) and item["ticket"] not in str(tickets)
+        number = item["number"]
         link = (await platform.register(event, order_body("Eve"))).json()["link"]
         await post_scan(door, event, "a", seat=number, holder=1)
         await platform.public.post(f"/v1/registrations/{link}/cancel", json={})

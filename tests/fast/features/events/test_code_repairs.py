@@ -38,9 +38,9 @@ async def test_only_the_organizer_locks_a_sale_or_changes_old_codes(stored, was_
         await store_inactive_codes(platform, event.id, **stored)
         await event.call("PATCH", title="Renamed")
         await settle()
-        assert not (await platform.ledger.event(event.id)).event.spec.codes_by_category
+        assert not (await platform.ledger.event(event.id)).event.spec.codes_by_ticket_type
         assert (await platform.register(event.id)).is_success == was_public
         assert "then need a code: std" in await browser.open(f"{event.console}/activate-codes")
         await browser.send({})
-        assert (await platform.ledger.event(event.id)).event.spec.codes_by_category
+        assert (await platform.ledger.event(event.id)).event.spec.codes_by_ticket_type
         assert not (await platform.register(event.id, order_body("Eve"))).is_success

@@ -355,11 +355,11 @@ async def test_page_of_a_started_course_shows_past_and_remaining_days():
 
 async def test_the_calendar_file_has_only_the_tickets_days():
     """A check-in list with a day's key determines which ticket types are valid on that day."""
-    categories = [{"key": "std"}, {"key": "full"}]
+    ticket_types = [{"key": "std"}, {"key": "full"}]
     lists = [{"key": "day-2", "title": "Workshop", "categories": ["full"]}]
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**COURSE | {"categories": categories}, check_in_lists=lists)
+        event = await platform.open_event(**COURSE | {"categories": ticket_types}, check_in_lists=lists)
         link = (await platform.register(event)).json()["link"]
         assert (await platform.public.get(f"/r/{link}/calendar.ics")).text.count("BEGIN:VEVENT") == 7
 

@@ -170,7 +170,7 @@ async def test_an_unverified_entry_is_exported_and_erased():
         exported = await platform.organizer.get("/v1/people/export", params=address)
         assert entry["registration"]["id"] in exported.text
         assert (await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success
-        key = (await draw.stored(entry)).box.key_id
+        key = (await draw.stored(entry)).payload.key_id
         async with asyncio.timeout(30):
             while await platform.service.foundation.ports.vault.keys([key]):  # noqa: ASYNC110 - polls for the erasure
                 await asyncio.sleep(POLL_S)

@@ -7,7 +7,6 @@ publishes the sample `EVENT`, which leaves it at version 2. In the API, `categor
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -15,6 +14,7 @@ import pytest
 from tests.support.domain.partition import event_spec
 from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from veltrix.domain.identifiers import partition_of
+from veltrix.domain.values import replace
 from veltrix.features.events.operations import EventOperations
 from veltrix.features.events.plausibility import check_plausible
 

@@ -69,8 +69,8 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         assert all(JOIN_URL in mails[0].text for mails in (await new_mails(harness)).values())
         await act(cancelled, "cancel", {})
         await act(former_holder, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
-        applicant = await register_and_get_link(harness, "Abe", category="asked")
-        unpaid = await register_and_get_link(harness, "Una", category="paid", seats=2)
+        applicant = await register_and_get_link(harness, "Abe", ticket_type="asked")
+        unpaid = await register_and_get_link(harness, "Una", ticket_type="paid", tickets=2)
         waiting = await register_and_get_link(harness, "Walt")
         await platform.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
         await harness.create_message(
@@ -126,7 +126,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
 async def test_a_new_link_is_mailed_only_to_holders():
     async with message_harness(**ONLINE_EVENT) as harness:
         await register_and_get_link(harness, "Ada")
-        await register_and_get_link(harness, "Una", category="paid")
+        await register_and_get_link(harness, "Una", ticket_type="paid")
         await new_mails(harness)
         new_link = "https://meet.example.org/new"
         await harness.platform.organizer.patch(f"/v1/events/{harness.event}", json={"join_url": new_link})
@@ -193,7 +193,7 @@ async def test_the_console_sets_changes_and_removes_the_link():
         await member.send(fields | {"join_url": JOIN_URL})
         event = member.page.url.path.rpartition("/")[2]
         await platform.organizer.post(f"/v1/events/{event}/open")
-        await platform.register(event, order_body(category="ticket"))
+        await platform.register(event, order_body(ticket_type="ticket"))
         assert ROOM_SECRET in await member.open(f"/console/events/{event}/settings")
         for link in ("https://meet.example.org/new", None):
             await member.open(f"/console/events/{event}/settings/venue")
@@ -210,10 +210,10 @@ async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
         refused = await platform.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/payment/at_door"]
         event = await platform.open_event(**at_door, venue="Boathouse")
-        buyer = await platform.register(event, order_body(category="paid"))
+        buyer = await platform.register(event, order_body(ticket_type="paid"))
         guest = await platform.organizer.post(
             f"/v1/events/{event}/registrations",
-            json=order_body("Bo", category="paid") | {"arrangement": "pay_later"},
+            json=order_body("Bo", ticket_type="paid") | {"arrangement": "pay_later"},
             headers={"idempotency-key": new_idempotency_key()},
         )
         pages = [await platform.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
@@ -235,7 +235,7 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
     """The order stays confirmed, and its contact keeps the link."""
     async with message_harness(**ONLINE_EVENT) as harness:
         platform = harness.platform
-        order = order_body("Ada", seats=2)
+        order = order_body("Ada", tickets=2)
         order["seats"] = [
             {"category": "std"},
             {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},

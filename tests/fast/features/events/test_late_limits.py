@@ -1,7 +1,5 @@
 """A ticket type without orders can get a new pool after its event has opened."""
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.partition import event_spec, make_ticket_type, partition_with_rules
@@ -9,6 +7,7 @@ from tests.support.platform import EVENT, order_body, running_platform
 from veltrix.domain.commands import ChangeEvent
 from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 
 
 @pytest.mark.parametrize(
@@ -24,8 +23,8 @@ from veltrix.domain.outcomes import Refusal
 async def test_only_an_unordered_type_gets_another_pool(ordered, pools, is_accepted):
     async with running_platform() as platform:
         event = await platform.open_event()
-        for category in ordered:
-            (await platform.register(event, order_body(category, 2, category))).raise_for_status()
+        for ticket_type in ordered:
+            (await platform.register(event, order_body(ticket_type, 2, ticket_type))).raise_for_status()
         standard, vip = EVENT["categories"]
         patch = {
             "pools": [*EVENT["pools"], {"key": "own", "capacity": 1}],
@@ -58,7 +57,7 @@ def test_the_rules_refuse_a_limit_that_an_order_has_overtaken(rules, is_overtake
     partition, spec = partition_with_rules(rules), event_spec()
     event = partition.create(spec)
     limited = replace(
-        spec, pools=(*spec.pools, PoolSpec("own", 1)), categories=(make_ticket_type("std", "main", "own"),)
+        spec, pools=(*spec.pools, PoolSpec("own", 1)), ticket_types=(make_ticket_type("std", "main", "own"),)
     )
     change = ChangeEvent(
         limited, partition.event(event).version, unordered_before_seq=partition.state.next_seq

@@ -38,8 +38,8 @@ async def test_door_and_audiences_know_the_newest_of_many_events():
         tomorrow = await platform.open_event(
             form={"questions": [{"key": "news", "label": "News", "kind": "permission"}]}
         )
-        (seat,) = (await platform.register(tomorrow)).json()["registration"]["seats"]
-        scan = {"ticket": seat["ticket"], "scan_id": "door-1-0001"}
+        (ticket,) = (await platform.register(tomorrow)).json()["registration"]["seats"]
+        scan = {"ticket": ticket["ticket"], "scan_id": "door-1-0001"}
         assert (
             "other_event"
             in (await platform.organizer.post(f"/v1/events/{today}/check-ins", json=scan)).json()

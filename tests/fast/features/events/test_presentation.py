@@ -84,8 +84,8 @@ async def test_each_holder_gets_what_belongs_to_the_ticket():
 
 
 async def test_tickets_and_mails_name_only_the_holders_way_to_attend():
-    categories = [*MEETUP["categories"], {"key": "both", "pools": ["room"]}]
-    async with meetup(categories=categories) as (harness, event):
+    ticket_types = [*MEETUP["categories"], {"key": "both", "pools": ["room"]}]
+    async with meetup(categories=ticket_types) as (harness, event):
         await event.call("PUT", "/presentation", join_categories=["online", "both"])
         orders = {key: await event.order(key, [{"category": key}]) for key in ("room", "online", "both")}
         await settle()
@@ -119,8 +119,8 @@ async def test_no_route_tells_the_public_donors_former_holders_or_unpaid_guests(
     price = {"amount_minor": 900, "currency": "EUR"}
     paid = {"key": "paid", "pools": ["room"], "price": price}
     gift = {"key": "gift", "admits": 0, "price": price, "minimum_minor": 100}
-    categories = [*MEETUP["categories"], paid, gift]
-    async with meetup(categories=categories, payment={"at_door": True}) as (harness, event):
+    ticket_types = [*MEETUP["categories"], paid, gift]
+    async with meetup(categories=ticket_types, payment={"at_door": True}) as (harness, event):
         platform = harness.platform
 
         async def pay(order):

@@ -67,7 +67,7 @@ async def test_an_exclusive_slot_never_has_two_parties_and_is_never_empty_while_
                 (await change(platform, orders.pop(0), "cancel")).raise_for_status()
             else:
                 order = random.choice(orders)
-                numbers = [seat["number"] for seat in order["seats"]]
+                numbers = [ticket["number"] for ticket in order["seats"]]
                 moved = await change(
                     platform, order, "move", seat=numbers[0], together=numbers, category="std", slot=slot
                 )

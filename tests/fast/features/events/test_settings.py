@@ -51,14 +51,16 @@ async def test_a_number_outside_its_range_is_refused(name):
             response = await platform.organizer.post("/v1/events", json=EVENT | {name: value})
             assert [error["field"] for error in response.json()["errors"]] == [f"/{name}"]
             if setting.since >= BASE_RULES:
-                assert [fault.field for fault in check_spec(event_spec(**{name: value}))] == [name]
+                assert [fault.field for fault in check_spec(event_spec(**{setting.attribute: value}))] == [
+                    name
+                ]
 
 
 @every_setting
 def test_a_setting_needs_its_rules_version(name):
     """Version 11 ignores later settings, as its release does."""
     setting = SETTINGS[name]
-    spec = event_spec(**{name: non_default_value(name)})
+    spec = event_spec(**{setting.attribute: non_default_value(name)})
     partition = partition_with_rules(11)
     assert oldest_rules_for(CreateEvent(spec, "")) == setting.since
     stored = partition.event(partition.create(spec, opened=False)).spec

@@ -62,7 +62,10 @@ async def get_registration(platform, order):
 
 
 async def slots_of(platform, order):
-    return [(seat.get("slot"), seat["status"]) for seat in (await get_registration(platform, order))["seats"]]
+    return [
+        (ticket.get("slot"), ticket["status"])
+        for ticket in (await get_registration(platform, order))["seats"]
+    ]
 
 
 async def scan(platform, event, order, **options):
@@ -134,14 +137,14 @@ async def test_each_slot_has_its_waitlist_until_it_begins():
         )
         assert await post_action(platform, cy, "addons", seat=5, category="tour", slot="tour/3") == "ok"
         assert (await slots_of(platform, cy))[1:] == [("tour/3", "active")]
-        assert (await notices_of(platform))[NoticeKind.SEAT_CANCELLED] == 2
+        assert (await notices_of(platform))[NoticeKind.TICKET_CANCELLED] == 2
 
 
 async def test_a_cancelled_slot_is_refunded_whatever_the_terms():
     """A patch can neither close a booked slot nor remove a published one."""
     async with running_platform() as platform:
-        categories = [{"key": "std"}, {"key": "tour", "addon_to": [], "price": {"amount_minor": 500}}]
-        event = await platform.open_event(**MUSEUM | {"categories": categories}, payment={"at_door": True})
+        ticket_types = [{"key": "std"}, {"key": "tour", "addon_to": [], "price": {"amount_minor": 500}}]
+        event = await platform.open_event(**MUSEUM | {"categories": ticket_types}, payment={"at_door": True})
         ada = await book(platform, event, "Ada", "entry/1", "tour/1", "tour/2", "tour/3")
         path = f"/v1/events/{event}"
         await platform.organizer.post(
@@ -187,7 +190,7 @@ async def test_a_ticket_whose_last_slot_was_cancelled_is_returned_without_a_fee(
             assert await post_action(platform, ada, "cancel", seat=2) == "ok"
 
         async def has_lost_the_slot():
-            return not (await platform.ledger.registration(ada["registration"]["id"])).seats[1].active
+            return not (await platform.ledger.registration(ada["registration"]["id"])).items[1].active
 
         await eventually(has_lost_the_slot)
         assert f"You get €{refund} back" in (await platform.public.get(f"/r/{ada['link']}/cancel")).text
@@ -265,11 +268,11 @@ async def test_a_day_ticket_is_only_for_its_days():
         ada = await book(platform, event, "Ada", "", "roof/1")
         assert await scan(platform, event, ada, list="day-1") == "not_on_list"
         assert await scan(platform, event, ada, list="day-2") == "list_not_open"
-        seat = {"category": "all", "timed_addons": [{"category": "tour", "slot": "roof/2"}]}
-        cy = (await platform.register(event, order_body("Cy") | {"seats": [seat]})).json()
+        ticket = {"category": "all", "timed_addons": [{"category": "tour", "slot": "roof/2"}]}
+        cy = (await platform.register(event, order_body("Cy") | {"seats": [ticket]})).json()
         await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={})
         assert outcome(await platform.register(event, order_body("Bo"))) == "category_not_on_sale"
-        assert outcome(await platform.register(event, order_body("Bo", category="all"))) == "ok"
+        assert outcome(await platform.register(event, order_body("Bo", ticket_type="all"))) == "ok"
 
         async def is_cancelled():
             return await slots_of(platform, cy) == [(None, "active"), ("roof/2", "cancelled")]

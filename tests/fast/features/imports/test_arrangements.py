@@ -11,7 +11,6 @@ has an `address`.
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -23,6 +22,7 @@ from tests.support.notification.mails import CONFIRMED, event, mail_text, regist
 from tests.support.platform import running_platform
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import Arranged, Arrangement
+from veltrix.domain.values import replace
 
 pytestmark = pytest.mark.extended
 
@@ -125,10 +125,10 @@ def test_the_mail_about_a_cancelled_order_says_who_refunds():
 def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
     order = registration(CONFIRMED)
     ticket = replace(
-        order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, covered_minor=2500)
+        order.items[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, covered_minor=2500)
     )
     text = mail_text(
-        NoticeKind.CONFIRMED, replace(order, seats=(ticket,)), event(), at_ms=1, template="{{ seats }}"
+        NoticeKind.CONFIRMED, replace(order, items=(ticket,)), event(), at_ms=1, template="{{ seats }}"
     )
     assert "already paid" in text and "free" not in text
 
@@ -152,4 +152,4 @@ async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, row
         lines = [f"Name,Email,{headings}", *(f"Ada,a@example.org,{row}" for row in rows)]
         (report,), _ = await import_file(platform, event_id, "\n".join(lines))
         order = await platform.ledger.registration(report["registration"])
-    assert sum(seat.covered_minor for seat in order.seats) == recorded_minor
+    assert sum(ticket.covered_minor for ticket in order.items) == recorded_minor

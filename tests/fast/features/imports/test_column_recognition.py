@@ -29,7 +29,7 @@ INA, TOM = ("Ina Berg", "ina@example.org"), ("Tom Wolf", "tom@example.org")
 def run_task(task, rows, **options):
     """Run a file-parsing function on the rows as CSV, and return the JSON lines that it writes."""
     options = ReadOptions(
-        {"std": ["Regular"], "low": ["Ermäßigt"]}, [], rows_max=100, category="std", **options
+        {"std": ["Regular"], "low": ["Ermäßigt"]}, [], rows_max=100, ticket_type="std", **options
     )
     output = BytesIO()
     task(BytesIO(msgspec.json.encode(options) + b"\n" + delimited(rows).encode()), output, "")
@@ -40,7 +40,7 @@ def parsed_rows(rows):
     """Parse the rows with the automatically suggested column mapping."""
     overview = msgspec.json.decode(run_task(inspect_import_file, rows)[0], type=FileOverview)
     columns = {column.column: column.field for column in overview.columns if column.field}
-    lines = run_task(read_import_file, rows, columns=columns, seats_max=10)[1:]
+    lines = run_task(read_import_file, rows, columns=columns, tickets_max=10)[1:]
     return [msgspec.json.decode(line, type=ParsedRow) for line in lines]
 
 

@@ -65,8 +65,8 @@ async def test_readable_export_by_ticket_imports_with_orders_kept_together():
         other_event = await platform.open_event(**EVENT, slug="next")
         rows, _ = await import_file(platform, other_event, exported, XLSX)
         assert [row["result"] for row in rows] == ["accepted", "accepted"], rows
-        assert [(name, seats) for name, _, _, seats in await confirmed_orders(platform, other_event)] == [
-            (name, seats) for name, _, _, seats in await confirmed_orders(platform, event)
+        assert [(name, tickets) for name, _, _, tickets in await confirmed_orders(platform, other_event)] == [
+            (name, tickets) for name, _, _, tickets in await confirmed_orders(platform, event)
         ]
 
 
@@ -81,7 +81,7 @@ async def confirmed_orders(platform, event):
     return [
         (
             order["contact"]["name"], order["answers"], order["metadata"],
-            [(seat["category"], seat.get("attendee"), seat.get("answers")) for seat in order["seats"]],
+            [(item["category"], item.get("attendee"), item.get("answers")) for item in order["seats"]],
         )
         for order in orders
     ]  # fmt: skip
@@ -162,7 +162,7 @@ async def test_a_readable_export_by_ticket_bills_no_paid_order_again(language, p
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**priced(price_minor))
         copy = await platform.open_event(slug="copy", **priced(5000))
-        order = (await platform.register(event, order_body(seats=2))).json()["registration"]["id"]
+        order = (await platform.register(event, order_body(tickets=2))).json()["registration"]["id"]
         if price_minor:
             await platform.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 8000})
         path = f"/v1/events/{event}/export?format=readable&by=seat"

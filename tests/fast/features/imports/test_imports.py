@@ -36,7 +36,7 @@ async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
             platform,
             event,
             ndjson(
-                order_body("A", seats=2),
+                order_body("A", tickets=2),
                 "not json",
                 order_body("B"),
                 {"contact": {"name": "C", "email": "c"}, "seats": [{"category": "std"}]},
@@ -93,7 +93,7 @@ async def test_csv_is_imported_by_its_columns():
         assert rows[1]["errors"][0]["field"] == "/form_version"
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"] == {"name": "Lovelace, Ada", "email": "ada@example.org", "locale": "de"}
-        assert [seat["category"] for seat in row["seats"]] == ["std", "vip"]
+        assert [ticket["category"] for ticket in row["seats"]] == ["std", "vip"]
         assert row["answers"] == {"diet": "=none", "ok": True}
         assert row["metadata"] == {"table": "7"}
 
@@ -130,7 +130,7 @@ async def test_csv_answer_to_a_per_ticket_question_applies_to_all_tickets_of_the
         rows, _ = await run_import(platform, event, content, CSV)
         assert [row["result"] for row in rows] == ["accepted"]
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [seat["answers"] for seat in row["seats"]] == [{"size": "xl"}, {"size": "xl"}]
+        assert [ticket["answers"] for ticket in row["seats"]] == [{"size": "xl"}, {"size": "xl"}]
         assert row["answers"] == {"truth": "true"}
 
 

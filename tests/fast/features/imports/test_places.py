@@ -41,13 +41,13 @@ def event_on(day="2031-10-04", **changes):
 async def tickets_of(platform, event):
     """Return each order's tickets as (ticket type, seat or slot, add-ons)."""
 
-    def describe(ticket, seats):
-        addons = [describe(seat, ()) for seat in seats if seat.get("addon_to") == ticket["number"]]
+    def describe(ticket, tickets):
+        addons = [describe(item, ()) for item in tickets if item.get("addon_to") == ticket["number"]]
         return ticket["category"], ticket.get("spot") or ticket.get("slot"), addons
 
     orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
     return [
-        [describe(seat, order["seats"]) for seat in order["seats"] if "addon_to" not in seat]
+        [describe(ticket, order["seats"]) for ticket in order["seats"] if "addon_to" not in ticket]
         for order in orders
     ]
 
@@ -146,8 +146,8 @@ async def test_unavailable_seat_or_slot_is_reported_in_preview_and_import(query)
 
 async def test_automatic_seating_avoids_seats_that_later_rows_request():
     """The later rows name the best seats. The preview agrees, and the rows keep their order."""
-    seats = ("", "Z99", "A2", "A3", "A4")
-    text = "name,email,seat\n" + "".join(f"G{seat},g{seat}@example.org,{seat}\n" for seat in seats)
+    tickets = ("", "Z99", "A2", "A3", "A4")
+    text = "name,email,seat\n" + "".join(f"G{ticket},g{ticket}@example.org,{ticket}\n" for ticket in tickets)
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(
@@ -156,7 +156,7 @@ async def test_automatic_seating_avoids_seats_that_later_rows_request():
         _, job = await preview(platform, event, text.encode(), "text/csv")
         previewed = await report_of(platform, job)
         imported, _ = await import_file(platform, event, text)
-        spots = [seat for ((_, seat, _),) in await tickets_of(platform, event)]
-    assert spots[2:] == ["/A/2", "/A/3", "/A/4"]
+        seats = [ticket for ((_, ticket, _),) in await tickets_of(platform, event)]
+    assert seats[2:] == ["/A/2", "/A/3", "/A/4"]
     for rows, remark in (previewed, "explanation"), (imported, "warnings"):
         assert [bool(row.get(remark)) for row in rows] == [False, True, False, False, False], rows

@@ -154,11 +154,11 @@ async def list_registrations(platform, event):
 
 
 def summary(registration):
-    seats = [
-        (seat["category"], (seat.get("attendee") or {}).get("name"), seat.get("arrangement"))
-        for seat in registration["seats"]
+    tickets = [
+        (ticket["category"], (ticket.get("attendee") or {}).get("name"), ticket.get("arrangement"))
+        for ticket in registration["seats"]
     ]
-    return registration["contact"]["name"], registration["contact"]["email"], seats
+    return registration["contact"]["name"], registration["contact"]["email"], tickets
 
 
 @pytest.mark.parametrize("name", SAMPLE_EXPORTS)
@@ -292,10 +292,10 @@ async def test_each_attending_row_yields_one_ticket_even_if_imported_twice(seed)
         content = delimited([["Order code", "Status", "Email", "Product", "Attendee name"], *rows]).encode()
         for _ in range(2):
             await import_file(platform, event, content)
-            seats = [
-                seat
+            tickets = [
+                ticket
                 for registration in await list_registrations(platform, event)
-                for seat in registration["seats"]
+                for ticket in registration["seats"]
             ]
-            statuses = sorted("paid" if "arrangement" in seat else "pending" for seat in seats)
+            statuses = sorted("paid" if "arrangement" in ticket else "pending" for ticket in tickets)
             assert statuses == sorted(row[1] for row in rows if row[1] != "canceled")

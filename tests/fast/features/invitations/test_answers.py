@@ -27,7 +27,7 @@ async def test_invitee_can_change_answer_and_declining_cancels_the_registration(
     async with inviting_organizer(invited_only=True) as inviter:
         link = await inviter.invite(companions=1)
         assert (await inviter.decline(link)).json()["answer"] == "no"
-        registration = (await inviter.accept(link, seats=2)).json()["registration"]["id"]
+        registration = (await inviter.accept(link, tickets=2)).json()["registration"]["id"]
         (item,) = (await inviter.list_invitations())["items"]
         assert (item["answer"], item["registration"]) == ("yes", registration)
         again = await inviter.accept(link)
@@ -43,7 +43,7 @@ async def test_invitation_link_is_valid_only_for_its_address_and_event_until_rev
         link = await inviter.invite()
         platform = inviter.platform
         assert (await inviter.accept(link, "Eve")).json()["errors"][0]["field"] == "/contact/email"
-        assert problem_type(await inviter.accept(link, seats=2)) == "party_too_large"
+        assert problem_type(await inviter.accept(link, tickets=2)) == "party_too_large"
         other = InvitingOrganizer(platform, await platform.open_event(slug="other"))
         assert problem_type(await other.accept(link)) == "unknown_invitation"
         assert (
@@ -78,7 +78,7 @@ async def test_registering_without_the_link_counts_as_yes_and_cancelling_as_no()
     async with inviting_organizer() as inviter:
         await inviter.invite(GRACE)
         link = await inviter.invite()
-        body = order_body("Ada", seats=2)
+        body = order_body("Ada", tickets=2)
         body["seats"][1]["attendee"] = {"name": "Grace", "email": GRACE}
         order = (await inviter.platform.register(inviter.event, body)).json()
         assert await inviter.answers() == {"ada": "yes", "grace": "yes"}
@@ -225,7 +225,9 @@ async def test_accepting_for_a_full_event_fails_and_keeps_the_application():
         link = await inviter.invite()
         platform = inviter.platform
         application = (await platform.register(inviter.event)).json()["registration"]["id"]
-        await platform.organizer.post(f"{inviter.event_path}/registrations", json=order_body("Eve", seats=3))
+        await platform.organizer.post(
+            f"{inviter.event_path}/registrations", json=order_body("Eve", tickets=3)
+        )
         assert problem_type(await inviter.accept(link)) == "full"
         assert (await platform.ledger.registration(application)).status == "applied"
 

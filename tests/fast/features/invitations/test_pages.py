@@ -115,7 +115,7 @@ async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitli
     async with inviting_organizer(waitlist=waitlist) as inviter:
         link = await inviter.invite()
         public = inviter.platform.public
-        await inviter.register("Bob", seats=3)
+        await inviter.register("Bob", tickets=3)
         page = await public.get(f"/i/{link}")
         assert ("/order" in page.text) == bool(waitlist)
         assert "No, I can’t come" in page.text

@@ -70,7 +70,7 @@ async def test_a_declined_application_can_be_approved(taken, status):
         path = await submit_application(platform, event)
         await platform.organizer.post(f"{path}/decline", json={"note": "Sorry."})
         await platform.organizer.post(
-            f"/v1/events/{event}/registrations", json=order_body("Eve", seats=taken)
+            f"/v1/events/{event}/registrations", json=order_body("Eve", tickets=taken)
         )
         page = await member.open(f"/console/events/{event}/people/{path.rpartition('/')[2]}")
         assert "You can still approve" in page

@@ -58,7 +58,7 @@ class RandomOrganizer:
         """Apply a random action to a random registration."""
         random = self.random
         registration = random.choice(await self.registrations())
-        ticket_number = random.choice(registration.seats).number
+        ticket_number = random.choice(registration.items).number
         due_minor = await self.due_minor(registration)
         colleague = {"name": "Bo", "email": f"bo{number}@example.org"}
         action, body = random.choice(
@@ -113,7 +113,7 @@ async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypa
             for number in range(dates)
         ]
         if dates == 1:
-            await platform.register(events[0], order_body("Ada", seats=3) | {"invoice": ADDRESS})
+            await platform.register(events[0], order_body("Ada", tickets=3) | {"invoice": ADDRESS})
         else:
             body = booking_body(events, payment="at_door", invoice=ADDRESS)
             await book(

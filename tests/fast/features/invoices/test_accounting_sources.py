@@ -20,7 +20,7 @@ from tests.support.series.series import advance_clock_to
 async def test_a_paid_invoice_without_the_required_address_stays_listed(closes_january):
     async with invoicing_platform() as (platform, event):
         advance_clock_to(platform, "2031-01-10T12:00")
-        registration, link = await register_buyer(platform, event, seats=2)
+        registration, link = await register_buyer(platform, event, tickets=2)
         await request_invoice(platform, link, ADDRESS | {"postal_code": ""})
         path, headers = f"/v1/registrations/{registration}/seats", {"idempotency-key": new_idempotency_key()}
         (await platform.organizer.post(path, json={"category": "std"}, headers=headers)).raise_for_status()

@@ -6,8 +6,6 @@ invoice. `invoices()` returns an (is cancellation, total) pair for each document
 grants a refund, and a negative payment records one.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.clock import wall_clock
@@ -21,6 +19,7 @@ from tests.support.series.series import create_weekly_series
 from tests.support.series.series import fetch_dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.values import replace
 from veltrix.features.invoices.layout import render_input_of
 
 pytestmark = pytest.mark.extended

@@ -85,8 +85,8 @@ class Treasurer:
         )
         assert response.is_success, response.text
 
-    async def order(self, name="Ada", seats=1):
-        response = await self.platform.register(self.event, order_body(name, seats, payment="at_door"))
+    async def order(self, name="Ada", tickets=1):
+        response = await self.platform.register(self.event, order_body(name, tickets, payment="at_door"))
         return response.json()["registration"]["id"]
 
     async def pay(self, registration, amount_minor, **fields):

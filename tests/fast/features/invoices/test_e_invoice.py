@@ -5,7 +5,6 @@ and addresses (`texts`), and `electronic_of` renders them as XML.
 """
 
 import re
-from dataclasses import replace
 from random import Random
 from xml.etree import ElementTree
 
@@ -23,6 +22,7 @@ from tests.support.invoices.electronic import (
 )
 from tests.support.invoices.random_invoices import any_invoice
 from veltrix.domain.orders.registration import InvoiceLine
+from veltrix.domain.values import replace
 from veltrix.features.invoices.content import InvoiceParty
 from veltrix.features.invoices.layout import electronic_of
 

@@ -12,7 +12,6 @@ invoices. The tax sheet lists sales "With" and "Without" an invoice, and "Togeth
 import io
 import re
 import zipfile
-from dataclasses import replace
 from datetime import datetime
 from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
@@ -43,6 +42,7 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.values import replace
 from veltrix.features.invoices import number_prefixes
 from veltrix.features.invoices.content import read_requested_invoice
 from veltrix.features.invoices.layout import render_input_of
@@ -63,7 +63,7 @@ BUYER = 4  # open invoices, which also start with the number
 
 async def test_company_invoice_is_available_as_pdf_and_xml():
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event, seats=2)
+        registration, link = await register_buyer(platform, event, tickets=2)
         [invoice] = (await request_invoice(platform, link))["items"]
         assert invoice["number"] == "PARTY-0001"
         assert invoice["total_minor"] == 23800
@@ -293,7 +293,7 @@ async def test_books_list_deleted_invoices_without_their_files():
         foundation = platform.service.foundation
         stored = await foundation.ports.queries.registration(registration)
         entry = await foundation.event_cache.latest(event)
-        await platform.service.features.invoices.keys.destroy(entry, stored.invoices[0].box.key_id)
+        await platform.service.features.invoices.keys.destroy(entry, stored.invoices[0].payload.key_id)
 
         file = f"/v1/registrations/{registration}/invoices/2/pdf"
 
@@ -376,7 +376,7 @@ async def test_invoice_renders_with_unsupported_characters_and_long_names():
 
 async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice():
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event, seats=2)
+        registration, link = await register_buyer(platform, event, tickets=2)
         await request_invoice(platform, link)
         ticket = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
@@ -404,7 +404,7 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
     cancellation and reissue of the other two tickets.
     """
     async with invoicing_platform(rules_version=10) as (platform, event):
-        registration, link = await register_buyer(platform, event, seats=3)
+        registration, link = await register_buyer(platform, event, tickets=3)
         await post_payment(platform, registration, 35700)
         await request_invoice(platform, link, ADDRESS)
         transferred_ids = []
@@ -657,7 +657,7 @@ async def test_monthly_totals_explain_the_gap_between_invoices_and_payments():
             "as on the invoice and the bank statement"
         )
         await post_payment(platform, registration, 2000)  # an overpayment
-        cleo, link = await register_buyer(platform, event, "Cleo", seats=2)
+        cleo, link = await register_buyer(platform, event, "Cleo", tickets=2)
         await post_payment(platform, cleo, 23800)
         await request_invoice(platform, cleo)
         ticket = (await platform.organizer.get(f"/v1/registrations/{cleo}")).json()["registration"]["seats"][
@@ -819,7 +819,7 @@ async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
         assert await uninvoiced_sales() == {19: 119.0}
         cleo, _ = await register_buyer(platform, event, "Cleo")
         await post_payment(platform, cleo, 11900)
-        ticket = (await platform.ledger.registration(cleo)).seats[0].number
+        ticket = (await platform.ledger.registration(cleo)).items[0].number
         chosen = await post(f"/v1/registrations/{cleo}/addons", seat=ticket, category="dinner")
         await post(f"/v1/registrations/{cleo}/cancel", seat=chosen["registration"]["seats"][1]["number"])
         await post_payment(platform, cleo, 10700)
@@ -849,7 +849,7 @@ async def test_edit_form_is_prefilled_and_the_replaced_invoice_is_marked_cancell
 async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
     message = "is missing, and an invoice over €250.00 needs it"
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event, seats=3)
+        registration, link = await register_buyer(platform, event, tickets=3)
         for id_or_link in (registration, link):
             refused = await request_invoice(platform, id_or_link, {"name": "Example Engines Ltd"}, status=422)
             assert [(error["field"], error["fault"]) for error in refused["errors"]] == [
@@ -869,7 +869,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         assert page.status_code == 422
         assert message in page.text
         assert 'value="Example Engines Ltd"' in page.text, "the form keeps the input"
-        order = order_body("Bob", seats=3) | {"invoice": {"city": "London"}}
+        order = order_body("Bob", tickets=3) | {"invoice": {"city": "London"}}
         refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == [
             "/invoice/street",
@@ -879,7 +879,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == ["/invoice/vat_id"]
         assert (
-            await platform.register(event, order_body("Cleo", seats=2) | {"invoice": {}})
+            await platform.register(event, order_body("Cleo", tickets=2) | {"invoice": {}})
         ).status_code == 201
         without_postcode = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
         (invoice,) = (await request_invoice(platform, link, without_postcode))["items"]
@@ -888,7 +888,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
 
 async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_threshold():
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event, seats=2)
+        registration, link = await register_buyer(platform, event, tickets=2)
         await request_invoice(platform, link, ADDRESS | {"postal_code": ""})
         message = "needs your full address"
         assert message not in (await platform.public.get(f"/r/{link}?lang=en")).text

@@ -54,10 +54,10 @@ class Bookkeeper:
         self.platform = platform
         self.payments_minor = []
 
-    async def order(self, event, name, seats=1, invoice=ADDRESS, dinner=False, **fields):
+    async def order(self, event, name, tickets=1, invoice=ADDRESS, dinner=False, **fields):
         """Place an order, and return its registration id and the amount due."""
         ticket = {"category": "std"} | ({"addons": ["dinner"]} if dinner else {})
-        body = order_body(name) | {"seats": [ticket] * seats} | fields
+        body = order_body(name) | {"seats": [ticket] * tickets} | fields
         response = await self.platform.register(
             event, body | ({} if invoice is None else {"invoice": invoice})
         )
@@ -84,19 +84,19 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
     platform = bookkeeper.platform
     for name in ("Ada", "Bo"):
         await bookkeeper.record_payment(*await bookkeeper.order(event, name))
-    await bookkeeper.record_payment(*await bookkeeper.order(event, "Cleo", seats=2, dinner=True))
+    await bookkeeper.record_payment(*await bookkeeper.order(event, "Cleo", tickets=2, dinner=True))
     await bookkeeper.record_payment(*await bookkeeper.order(event, "Dan", access_code="third", dinner=True))
     await bookkeeper.record_payment(*await bookkeeper.order(event, "Eve", invoice=None, dinner=True))
-    fay, due = await bookkeeper.order(event, "Fay", seats=3, dinner=True)
+    fay, due = await bookkeeper.order(event, "Fay", tickets=3, dinner=True)
     await bookkeeper.record_payment(fay, due)
-    seats = (await platform.organizer.get(f"/v1/registrations/{fay}")).json()["registration"]["seats"]
-    await bookkeeper.post(f"/v1/registrations/{fay}/cancel", seat=seats[0]["number"])
+    tickets = (await platform.organizer.get(f"/v1/registrations/{fay}")).json()["registration"]["seats"]
+    await bookkeeper.post(f"/v1/registrations/{fay}/cancel", seat=tickets[0]["number"])
     await bookkeeper.record_payment(fay, -7777)
     gus, due = await bookkeeper.order(event, "Gus")
     await bookkeeper.record_payment(gus, due)
     await request_invoice(platform, gus, ADDRESS | {"name": "Example Motors Ltd"})
     await bookkeeper.order(event, "Hal")  # pays next month
-    ida, due = await bookkeeper.order(event, "Ida", seats=2)
+    ida, due = await bookkeeper.order(event, "Ida", tickets=2)
     await bookkeeper.record_payment(ida, due - 1234)
     jo, _ = await bookkeeper.order(event, "Jo")
     await bookkeeper.post(f"/v1/registrations/{jo}/cancel")
@@ -106,7 +106,7 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
     await request_invoice(platform, kim, {})
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
     orders = [
-        await bookkeeper.order(other_event, name, seats=2, dinner=True)
+        await bookkeeper.order(other_event, name, tickets=2, dinner=True)
         for name in ("Lea", "Max", "Noa", "Oto")
     ]
     (lea, lea_due), (max_, _), (noa, noa_due), (oto, _) = orders

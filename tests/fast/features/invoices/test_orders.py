@@ -60,12 +60,12 @@ async def post(platform, registration, action, **body):
     return response.json()
 
 
-async def create_invoiced_order(platform, event, seats=1, *, pays=True):
+async def create_invoiced_order(platform, event, tickets=1, *, pays=True):
     """Create a registration that is invoiced to a company, and return its id."""
-    body = order_body("Ada", seats, payment="at_door", invoice=ADDRESS)
+    body = order_body("Ada", tickets, payment="at_door", invoice=ADDRESS)
     registration = (await platform.register(event, body)).json()["registration"]["id"]
     if pays:
-        await post_payment(platform, registration, seats * PRICE_MINOR)
+        await post_payment(platform, registration, tickets * PRICE_MINOR)
     return registration
 
 
@@ -86,7 +86,7 @@ async def create_invoiced_booking(platform, events):
 
 async def transfer_ticket(platform, registration, index=-1):
     """Transfer one ticket to Bob, and return the id of his new registration."""
-    ticket_number = (await platform.ledger.registration(registration)).seats[index].number
+    ticket_number = (await platform.ledger.registration(registration)).items[index].number
     await post(platform, registration, "transfer", contact=BOB, seat=ticket_number)
     return received_id(registration, ticket_number)
 
@@ -199,7 +199,7 @@ async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkey
         assert line.day == day
         assert invoice.starts == day
         assert invoice.paid_minor == PRICE_MINOR
-        assert texts.names[line.seats[0]] == "Ada"
+        assert texts.names[line.ticket_numbers[0]] == "Ada"
 
 
 async def test_a_corrected_address_reaches_the_registration_that_issues_the_invoices():
@@ -271,7 +271,7 @@ async def test_stale_read_from_a_former_primary_does_not_suppress_a_credit_note(
 
 async def test_each_credit_note_names_the_invoice_that_was_open():
     async with platform_with_series() as (platform, events):
-        registration = await create_invoiced_order(platform, events[0], seats=2)
+        registration = await create_invoiced_order(platform, events[0], tickets=2)
         transferred = await transfer_ticket(platform, registration)
         await request_invoice(platform, await link_of(platform, registration), OTHER_BUYER)
         await cancel_and_refund(platform, transferred)
@@ -311,7 +311,7 @@ async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctab
         first, second, third = await create_invoiced_booking(platform, events[:3])
         await post_payment(platform, third, PRICE_MINOR)
         await post(platform, third, "cancel")
-        buyer = await create_invoiced_order(platform, events[3], seats=2)
+        buyer = await create_invoiced_order(platform, events[3], tickets=2)
         transferred = await transfer_ticket(platform, buyer)
         await adopt_newest_rules(platform)
         assert await documents(platform, first) == company_documents(3)
@@ -372,7 +372,7 @@ async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decide
 
 async def test_a_requested_invoice_covers_a_ticket_that_is_transferred_before_it_is_issued():
     async with platform_with_series(SELLER | {"receipts": True}) as (platform, events):
-        registration = await create_invoiced_order(platform, events[0], seats=2, pays=False)
+        registration = await create_invoiced_order(platform, events[0], tickets=2, pays=False)
         await transfer_ticket(platform, registration)
         assert await documents(platform, registration) == []
         await post_payment(platform, registration, 2 * PRICE_MINOR)
@@ -394,7 +394,7 @@ async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_ca
 async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(rules_version, is_cancelled):
     """Rules version 10 cannot rebook part of a registration, so that case upgrades first."""
     async with platform_with_series(rules_version=rules_version) as (platform, events):
-        registration = await create_invoiced_order(platform, events[0], seats=2)
+        registration = await create_invoiced_order(platform, events[0], tickets=2)
         transferred = await transfer_ticket(platform, registration, index=0)
         if is_cancelled:
             await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
@@ -435,7 +435,7 @@ async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_ticket
     Each ticket must still be credited only once.
     """
     async with platform_with_series(rules_version=10) as (platform, events):
-        buyer = await create_invoiced_order(platform, events[0], seats=3)
+        buyer = await create_invoiced_order(platform, events[0], tickets=3)
         transferred = await transfer_ticket(platform, buyer)
         await transfer_ticket(platform, buyer, index=1)
         if upgrades_rules:

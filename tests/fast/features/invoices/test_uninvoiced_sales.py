@@ -14,11 +14,13 @@ OUTSIDE, PRICE, OWED, FEE = (Pot.OUTSIDE, 0), (Pot.PRICE, 1), (Pot.OWED, 1), (Po
 
 
 def charge(amount_minor, tax_bp, pot=Pot.PRICE):
-    return Charge("ada", seat=1, category="std", pot=pot, tax_bp=tax_bp, amount_minor=amount_minor, day=DAY)
+    return Charge(
+        "ada", ticket_number=1, ticket_type="std", pot=pot, tax_bp=tax_bp, amount_minor=amount_minor, day=DAY
+    )
 
 
 def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
-    (from_pot, from_seat), (to_pot, to_seat) = origin, target
+    (from_pot, from_ticket), (to_pot, to_ticket) = origin, target
     return Entry(
         order="ada",
         kind=kind,
@@ -27,9 +29,9 @@ def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
         source=MoneySource.BY_HAND,
         amount_minor=amount_minor,
         from_pot=from_pot,
-        from_seat=from_seat,
+        from_ticket=from_ticket,
         to_pot=to_pot,
-        to_seat=to_seat,
+        to_ticket=to_ticket,
         day=DAY,
     )
 

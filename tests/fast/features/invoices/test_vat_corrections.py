@@ -18,7 +18,7 @@ from tests.support.series.series import create_weekly_series, fetch_dates
 MARCH, APRIL = "2031-03", "2031-04"
 
 
-def categories(percent, price_minor=11900, **fields):
+def ticket_types(percent, price_minor=11900, **fields):
     return [{"key": "std", "price": {"amount_minor": price_minor}, "tax_percent": percent} | fields]
 
 
@@ -56,12 +56,12 @@ async def invoice(shop, buyer):
 
 @in_simulated_time
 async def test_a_correction_is_booked_in_the_open_month_with_new_documents():
-    async with restorable_shop(categories=categories(7)) as shop:
+    async with restorable_shop(categories=ticket_types(7)) as shop:
         ada, _ = await shop.buy("Ada"), await shop.buy("Bo")
         await invoice(shop, ada)
         await shop.skip_days(30)
         assert await books(shop, MARCH) == {7: 23800}
-        await change(shop, categories(19))
+        await change(shop, ticket_types(19))
         assert await reported_tax(shop.platform, shop.event) == 3800
         assert await journal(shop) == {19: 23800}
         assert await invoices(shop.platform, ada.id) == [(False, 11900), (True, 11900), (False, 11900)]
@@ -71,23 +71,23 @@ async def test_a_correction_is_booked_in_the_open_month_with_new_documents():
 
 @in_simulated_time
 async def test_sold_tickets_keep_their_rate_until_a_correction():
-    async with restorable_shop(categories=categories(0)) as shop:
+    async with restorable_shop(categories=ticket_types(0)) as shop:
         ada = await shop.buy("Ada")
-        await change(shop, categories(19), keep_sold_vat=True)
+        await change(shop, ticket_types(19), keep_sold_vat=True)
         await shop.buy("Bo")
         await invoice(shop, ada)
         assert await reported_tax(shop.platform, shop.event) == 1900
         assert await journal(shop) == await books(shop, MARCH) == {0: 11900, 19: 11900}
-        await change(shop, categories(7))
+        await change(shop, ticket_types(7))
         assert await journal(shop) == await books(shop, MARCH) == {7: 23800}
 
 
 @in_simulated_time
 async def test_a_rate_that_was_corrected_under_earlier_rules_stays_corrected():
-    async with restorable_shop(rules_version=13, categories=categories(0)) as shop:
+    async with restorable_shop(rules_version=13, categories=ticket_types(0)) as shop:
         ada = await shop.buy("Ada")
         await invoice(shop, ada)
-        await change(shop, categories(19))
+        await change(shop, ticket_types(19))
         assert (await reported_tax(shop.platform, shop.event), await journal(shop)) == (1900, {0: 11900})
         await shop.platform.adopt_newest_rules()
         await shop.skip_days(1)
@@ -98,13 +98,13 @@ async def test_a_rate_that_was_corrected_under_earlier_rules_stays_corrected():
 @in_simulated_time
 async def test_a_new_price_keeps_the_parts_of_a_sale_and_a_correction_reaches_its_fee():
     food = [{"title": "Food", "amount_minor": 3000, "tax_percent": 7}]
-    async with restorable_shop(categories=categories(19, 10000, tax_parts=food)) as shop:
+    async with restorable_shop(categories=ticket_types(19, 10000, tax_parts=food)) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         await shop.cancel(bo)
-        await change(shop, categories(19, 15000, tax_parts=food))
+        await change(shop, ticket_types(19, 15000, tax_parts=food))
         await invoice(shop, ada)
         assert await journal(shop) == await books(shop, MARCH) == {19: 8400, 7: 3600}
-        await change(shop, categories(19, 15000))
+        await change(shop, ticket_types(19, 15000))
         assert await journal(shop) == await books(shop, MARCH) == {19: 12000}
 
 
@@ -113,7 +113,7 @@ async def test_a_new_price_keeps_the_parts_of_a_sale_and_a_correction_reaches_it
 async def test_corrections_keep_the_split_of_a_sale_at_an_earlier_price(rules_version, food_minor):
     def dinner(percent, price_minor, food_percent=7):
         food = {"title": "Food", "amount_minor": 3000, "tax_percent": food_percent}
-        return categories(percent, price_minor, tax_parts=[food])
+        return ticket_types(percent, price_minor, tax_parts=[food])
 
     async with restorable_shop(rules_version=rules_version, categories=dinner(19, 10000)) as shop:
         await invoice(shop, await shop.buy("Ada"))
@@ -157,13 +157,13 @@ async def test_the_choice_reaches_later_dates_and_passes(keeps_sold, tax_minor):
         sale = (await platform.organizer.post(f"{path}/cards", json=offer)).json()
         await register_buyer(platform, later)
         await platform.register(sale["event"], order_body("Bo", 1, sale["offers"][0]["category"]))
-        patch = {"categories": categories(7), "keep_sold_vat": keeps_sold}
+        patch = {"categories": ticket_types(7), "keep_sold_vat": keeps_sold}
         (
             await platform.organizer.post(f"{path}/changes", json={"event": first, "patch": patch})
         ).raise_for_status()
         await asyncio.sleep(30)
         for event in (later, sale["event"]):
-            assert (await platform.ledger.event(event)).event.spec.categories[0].tax_bp == 700
+            assert (await platform.ledger.event(event)).event.spec.ticket_types[0].tax_bp == 700
             assert await reported_tax(platform, event) == tax_minor
 
 

@@ -247,12 +247,12 @@ def random_patch(random):
 
 async def play_sale(platform, event, random, *, loses_vat):
     """Sell, change orders and edit the event, while processes of both releases take turns."""
-    await register_buyer(platform, event, seats=3)
+    await register_buyer(platform, event, tickets=3)
     for step in range(30):
         order = random.choice([each for each in await orders(platform, event) if each.active_tickets()])
         action = random.choice(["buy", "pay", "invoice", "transfer", "vat", "vat", "edit", "restart"])
         if action == "buy":
-            await register_buyer(platform, event, f"Buyer{step}", seats=3)
+            await register_buyer(platform, event, f"Buyer{step}", tickets=3)
         elif action == "pay":
             await post_payment(platform, order.id, 100)
         elif action == "invoice" and not order.account.buyers:

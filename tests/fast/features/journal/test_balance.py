@@ -108,7 +108,9 @@ async def test_money_in_transit_is_balanced():
     sale = CheckedSale()
     old = sale.sell()
     new = sale.register("std")
-    leave_old_date = LeaveOccurrence(old, sale.partition.registration(old).person, to=new, seats=(1,))
+    leave_old_date = LeaveOccurrence(
+        old, sale.partition.registration(old).person, to=new, ticket_numbers=(1,)
+    )
     sale.submit(leave_old_date, actor=Actor.SYSTEM)
     assert await sale.run_checks() == [2, 0]
 

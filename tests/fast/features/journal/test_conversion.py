@@ -6,7 +6,6 @@ the last without a journal. The clock starts on 15 January 2027. A row is a `Cha
 """
 
 from collections import Counter
-from dataclasses import replace
 
 import pytest
 
@@ -16,6 +15,7 @@ from tests.support.released.rules_replay import path_of, read_recording, recorde
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_fact
 
 pytestmark = pytest.mark.extended
@@ -39,8 +39,8 @@ def charged_by_rate(rows):
 
 def set_vat(sale, tax_bp):
     event = sale.partition.event(sale.event)
-    ticket_types = tuple(replace(ticket_type, tax_bp=tax_bp) for ticket_type in event.spec.categories)
-    sale.submit(commands.ChangeEvent(replace(event.spec, categories=ticket_types), event.version))
+    ticket_types = tuple(replace(ticket_type, tax_bp=tax_bp) for ticket_type in event.spec.ticket_types)
+    sale.submit(commands.ChangeEvent(replace(event.spec, ticket_types=ticket_types), event.version))
 
 
 async def test_each_instalment_has_its_own_day():
@@ -94,7 +94,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
     registration = sale.register("std", "std")
     sale.pay(registration, 20_000, day="2027-01-02")
     rows_before = len(await sale.rows())
-    sale.submit(commands.Transfer(registration, "friend", dummy_payload("cmd_1"), seat=2))
+    sale.submit(commands.Transfer(registration, "friend", dummy_payload("cmd_1"), ticket_number=2))
     rows = (await sale.rows())[rows_before:]
     assert money_movements(rows) == [("move", 10_000, "2027-01-15")] * 2
     assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
@@ -106,7 +106,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
 async def test_change_to_a_free_ticket_reverses_the_charge():
     sale = Sale(rules=3)
     registration = sale.partition.registered(sale.event, "std")
-    sale.submit(commands.Move(registration, seat=1, category="free"))
+    sale.submit(commands.Move(registration, ticket_number=1, ticket_type="free"))
     assert [row.amount_minor for row in await sale.rows()] == [10_000, -10_000]
 
 

@@ -15,10 +15,10 @@ from veltrix.foundation.web.cursors import encode_cursor
 from veltrix.ports.access import Scope
 
 
-async def register_and_pay(platform, paid_minor, seats=1):
+async def register_and_pay(platform, paid_minor, tickets=1):
     """Register for a new event at 25.00 per ticket, record a payment, and return the registration."""
     event = await platform.open_event(**TRANSFER_PAYMENT)
-    created = (await platform.register(event, order_body(seats=seats, payment="transfer"))).json()[
+    created = (await platform.register(event, order_body(tickets=tickets, payment="transfer"))).json()[
         "registration"
     ]
     response = await platform.organizer.post(
@@ -66,7 +66,7 @@ async def test_an_order_shows_a_registration_for_a_cancelled_event_as_cancelled(
 
 async def test_an_order_keeps_a_transferred_ticket():
     async with running_platform() as platform:
-        purchase = await register_and_pay(platform, 5000, seats=2)
+        purchase = await register_and_pay(platform, 5000, tickets=2)
         body = {"seat": 2, "contact": {"name": "Bo", "email": "bo@example.org"}}
         assert (
             await platform.organizer.post(f"/v1/registrations/{purchase['id']}/transfer", json=body)
@@ -110,8 +110,8 @@ async def test_nothing_is_due_for_a_cancelled_event(rules):
 async def test_a_payment_is_listed_once_with_its_payer():
     """The payment covers two tickets that are later transferred. Paging must not split it."""
     async with running_platform() as platform:
-        purchase = await register_and_pay(platform, 5000, seats=2)
-        _ = await register_and_pay(platform, 4000, seats=2)
+        purchase = await register_and_pay(platform, 5000, tickets=2)
+        _ = await register_and_pay(platform, 4000, tickets=2)
         body = {"contact": {"name": "Bo", "email": "bo@example.org"}}
         assert (
             await platform.organizer.post(f"/v1/registrations/{purchase['id']}/transfer", json=body)

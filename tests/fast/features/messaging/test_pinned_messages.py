@@ -31,7 +31,7 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
     """
     async with message_harness(join_url="https://meet.example.org/secret-room") as harness:
         platform = harness.platform
-        group_order = order_body("Ada", seats=3)
+        group_order = order_body("Ada", tickets=3)
         group_order["contact"]["name"] = "Ada & *Co*"
         group_order["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
         ada = (await platform.register(harness.event, group_order)).json()
@@ -43,7 +43,7 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
         later_link = (await platform.register(harness.event, order_body("Eve"))).json()["link"]
         registration = await platform.ledger.registration(ada["registration"]["id"])
         guest_link = platform.signer.ticket_link(
-            registration.id, registration.seats[1].number, registration.seats[1].holder
+            registration.id, registration.items[1].number, registration.items[1].holder
         )
         for link in (ada["link"], f"{ada['link']}/tickets"):
             assert f"Hello Ada &amp; *Co*, {PINNED_HTML}" in await order_page(platform, link)

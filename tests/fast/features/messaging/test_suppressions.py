@@ -51,7 +51,7 @@ async def platform_with_notice(name: str = "Ada"):
             registration=registration.id,
             recipient=registration.person,
             channel="email",
-            key_id=registration.box.key_id,
+            key_id=registration.payload.key_id,
             created_ms=1,
         )
         await platform.notices.record(
@@ -430,7 +430,7 @@ async def test_bounce_for_an_erased_person_is_accepted_without_suppression():
     """Erasing a person destroys the key that encrypts their address."""
     async with platform_with_notice() as (platform, created, notice):
         registration = await platform.ledger.registration(created["registration"]["id"])
-        await platform.vault.destroy([registration.box.key_id])
+        await platform.vault.destroy([registration.payload.key_id])
         response = await platform.organizer.post("/v1/bounces", content=bounce_report(notice))
         assert (response.json()["said"], response.json()["suppressed"]) == ("hard", False)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-from dataclasses import replace
 
 import pytest
 
@@ -18,6 +17,7 @@ from tests.support.platform import running_platform
 from veltrix.adapters.webhook import WebhookDestinations
 from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import decrypt_secret
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION

@@ -66,7 +66,7 @@ async def test_pay_at_door_and_free_orders_are_confirmed_immediately():
         ]
         assert (created["status"], created["payment"]["due_minor"]) == ("confirmed", 2500)
         created = (
-            await platform.register(event, order_body("Bo", category="free", payment="transfer"))
+            await platform.register(event, order_body("Bo", ticket_type="free", payment="transfer"))
         ).json()
         assert created["registration"]["status"] == "confirmed"
         assert created["registration"]["payment"]["due_minor"] == 0
@@ -76,7 +76,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
     async with running_platform() as platform:
         event = await platform.open_event(**TRANSFER_PAYMENT)
         ada = await order_by_transfer(platform, event, "Ada")
-        bo = await order_by_transfer(platform, event, "Bo", seats=2)
+        bo = await order_by_transfer(platform, event, "Bo", tickets=2)
         broken = bo["payment"]["reference"].lower().replace("-", " ")
         text = GERMAN_STATEMENT.format(
             first=ada["payment"]["reference"],

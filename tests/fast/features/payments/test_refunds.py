@@ -95,7 +95,7 @@ async def test_order_total_includes_the_cancellation_fee():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, payment = await buy_online(platform, provider, event, "Ada", 2)
         assert "Fee" not in amounts_by_kind((await platform.public.get(f"/r/{link}?lang=en")).text)
-        await cancel_as_attendee(platform, link, seat=2)
+        await cancel_as_attendee(platform, link, ticket_number=2)
         await wait_for_recorded_refund(platform, provider, payment, 1250)
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert amounts_by_kind(page)["Fee"] == "€12.50"
@@ -278,8 +278,8 @@ async def test_refund_returned_in_another_way_counts_once(recorded, returned):
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event, "Ada", 2)
         path = f"/v1/registrations/{registration}"
-        seats = (await platform.organizer.get(path)).json()["registration"]["seats"]
-        await cancel_as_attendee(platform, link, seats[0]["number"])
+        tickets = (await platform.organizer.get(path)).json()["registration"]["seats"]
+        await cancel_as_attendee(platform, link, tickets[0]["number"])
         await wait_for_refund(provider, payment, 1250)
         await fail_first_refund(platform, provider, event, payment)
         if recorded:
@@ -346,11 +346,11 @@ async def test_partial_bulk_refund_lowers_the_price_and_keeps_tickets_valid():
 
 async def test_late_payment_for_a_cancelled_event_is_refunded_despite_a_transfer():
     async with online_shop() as (platform, provider, event):
-        buyer, link = await create_held_order(platform, event, seats=2)
+        buyer, link = await create_held_order(platform, event, tickets=2)
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        seats = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
-        transfer = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
+        tickets = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
+        transfer = {"seat": tickets[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
         transferred = await platform.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
         assert transferred.is_success, transferred.text
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200

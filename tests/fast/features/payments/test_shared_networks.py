@@ -69,7 +69,7 @@ async def test_class_on_one_network_buys_all_seats_by_confirming_mails(method, s
     async with inviting_organizer(**SIXTY_SEATS) as harness:
         for number in range(60):
             created = (
-                await order(harness.platform, harness.event, f"S{number}", seats=1, payment=method)
+                await order(harness.platform, harness.event, f"S{number}", tickets=1, payment=method)
             ).json()
             assert created["registration"].get("needs_mail_code", False) == (number >= 18)
             if number >= 18:
@@ -86,7 +86,7 @@ async def test_invented_addresses_keep_only_the_allowance():
     async with inviting_organizer(**SIXTY_SEATS) as harness:
         platform = harness.platform
         responses = [
-            await order(platform, harness.event, f"G{n}", seats=3, payment="transfer") for n in range(11)
+            await order(platform, harness.event, f"G{n}", tickets=3, payment="transfer") for n in range(11)
         ]
         assert [result(response) for response in responses] == ["accepted"] * 10 + ["network_unpaid"]
         link, code = await mailed_link(harness, "g9")
@@ -137,8 +137,8 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
     """
     async with inviting_organizer(**SIXTY_SEATS | {"unpaid_limit": {"network_percent": 50}}) as harness:
         platform = harness.platform
-        for name, seats in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
-            await order(platform, harness.event, name, seats=seats, payment="transfer")
+        for name, ticket_count in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
+            await order(platform, harness.event, name, tickets=ticket_count, payment="transfer")
         erasure = await platform.organizer.post(
             f"{harness.event_path}/erasures", json={"email": "s0@example.org"}
         )
@@ -174,7 +174,7 @@ async def order_as_class(harness, method):
     Return the bulk action that asks the six to confirm.
     """
     for number in range(9):
-        await order(harness.platform, harness.event, f"S{number}", seats=1, payment=method)
+        await order(harness.platform, harness.event, f"S{number}", tickets=1, payment=method)
     (group,) = (await summary(harness.platform, harness.event))["suspicious_groups"]
     assert group["orders"] == 6
     return {"action": "ask_to_confirm", "people": {"suspicious": group["id"]}, "at_once": True}
@@ -239,7 +239,7 @@ async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmati
         event = await platform.open_event(**TWENTY_SEATS)
         member = await sign_in()
         for number in range(7):
-            await order(platform, event, f"S{number}", seats=1, payment="transfer")
+            await order(platform, event, f"S{number}", tickets=1, payment="transfer")
         people = f"/console/events/{event}/people"
         assert (await member.open(people)).count("e-mail not confirmed") == 1
         page = await member.open(f"{people}?suspicious=true")

@@ -24,12 +24,12 @@ HALF_REFUND_TERMS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
 
 async def open_event(platform, **changes):
-    categories = [
+    ticket_types = [
         {"key": key, "pools": ["main"], "price": {"amount_minor": minor, "currency": "EUR"}}
         for key, minor in PRICES.items()
     ]
     event = await platform.open_event(**TRANSFER_PAYMENT | changes)
-    changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
+    changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": ticket_types})
     assert changed.is_success, changed.text
     return event
 
@@ -44,13 +44,19 @@ async def post_action(platform, ref, action, **body):
     return response.json()["registration"]
 
 
-async def create_order(platform, event, seats=1, category="std", *, paid=True):
+async def create_order(platform, event, tickets=1, ticket_type="std", *, paid=True):
     """Register Ada and return the registration's id and link."""
-    body = (await platform.register(event, order_body("Ada", seats, category, payment="transfer"))).json()
+    body = (
+        await platform.register(event, order_body("Ada", tickets, ticket_type, payment="transfer"))
+    ).json()
     registration = body["registration"]
     if paid:
         await post_action(
-            platform, registration["id"], "payments", amount_minor=PRICES[category] * seats, reference="Ada's"
+            platform,
+            registration["id"],
+            "payments",
+            amount_minor=PRICES[ticket_type] * tickets,
+            reference="Ada's",
         )
     return registration["id"], body["link"]
 
@@ -110,7 +116,7 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
 async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expected):
     """The difference is a fee, is refunded in part, or waits for the organizer."""
     async with running_platform() as platform:
-        _, link = await create_order(platform, await open_event(platform, **terms), category="vip")
+        _, link = await create_order(platform, await open_event(platform, **terms), ticket_type="vip")
         assert amounts(await post_action(platform, link, "move", seat=1, category="kid")) == expected | {
             "paid": 7000
         }
@@ -130,7 +136,7 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
 async def test_organizer_keeps_or_refunds_the_price_difference(action, expected, texts):
     async with running_console() as (platform, _, sign_in):
         event = await open_event(platform)
-        ada, link = await create_order(platform, event, category="vip")
+        ada, link = await create_order(platform, event, ticket_type="vip")
         await post_action(platform, link, "move", seat=1, category="kid")
         owner = await sign_in()
         path = f"/console/events/{event}/people/{ada}"
@@ -241,8 +247,8 @@ async def test_refund_in_progress_cannot_also_be_recorded_manually():
 
 async def test_a_payment_stays_listed_once_after_a_rebooking():
     async with running_platform() as platform:
-        categories = [{"key": "std", "price": {"amount_minor": PRICES["std"]}}]
-        _, events = await create_rebookable_series(platform, categories=categories, **TRANSFER_PAYMENT)
+        ticket_types = [{"key": "std", "price": {"amount_minor": PRICES["std"]}}]
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TRANSFER_PAYMENT)
         ada, link = await create_order(platform, events[0])
         assert (await submit_date_change(platform, link, events[1])).status_code == 303
         listed = [await get_items(platform, f"/v1/events/{event}/payments") for event in events[:2]]

@@ -71,8 +71,8 @@ async def test_paid_free_and_organizer_orders_do_not_count_towards_the_limit():
         event = await platform.open_event(**TWELVE_SEATS)
         await pay(platform, await order(platform, event, "Ada"))
         assert (await order(platform, event, "Bo")).is_success
-        assert result(await order(platform, event, "Cy", seats=1)) == "network_unpaid"
-        free = await order(platform, event, "Cy", seats=1, category="free", payment="at_door")
+        assert result(await order(platform, event, "Cy", tickets=1)) == "network_unpaid"
+        free = await order(platform, event, "Cy", tickets=1, ticket_type="free", payment="at_door")
         assert (await platform.ledger.registration(free.json()["registration"]["id"])).origin is UNSET
         move = {"seat": free.json()["registration"]["seats"][0]["number"], "category": "std"}
         assert (

@@ -7,13 +7,14 @@ costs. An order takes two seats by default, and `Arrival(n)` spreads the visitor
 
 from __future__ import annotations
 
-from dataclasses import fields, replace
+from dataclasses import fields
 from random import Random
 
 import pytest
 
 from tests.support.planning import CALIBRATION, COSTS, SETUP
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.features.planning.inputs import Arrival, Cost, Costs, Payment, Setup, Situation, Tls
 from veltrix.features.planning.model import PLAN_STEPS, simulate
 from veltrix.features.planning.prediction import predict

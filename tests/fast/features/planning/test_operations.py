@@ -6,7 +6,6 @@ measurement.
 """
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
@@ -15,6 +14,7 @@ from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.planning import CALIBRATION
 from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.features.planning.measurements import PLAN_MEASURING_EVERY_S, PLAN_MEASURING_MAX_S, Measurements
 from veltrix.features.planning.store import save_calibration
 from veltrix.ports.isolation import Limit, TaskFailed

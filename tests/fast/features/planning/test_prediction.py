@@ -7,13 +7,12 @@ patterns and storage of the calibration are covered too.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.planning import CALIBRATION, SETUP
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.domain.mail.budget import MailBudget
+from veltrix.domain.values import replace
 from veltrix.features.planning.events import arrival_pattern
 from veltrix.features.planning.inputs import Arrival, DrawState, Payment, Situation, Tls
 from veltrix.features.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, predict, with_cores

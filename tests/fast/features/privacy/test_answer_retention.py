@@ -47,7 +47,7 @@ async def test_retention_deletes_answers_but_keeps_names_and_consents():
         assert row["contact"]["name"] == "Ada"
         assert row["answers"] == {"news": True}
         assert row["metadata"] == {}
-        assert [seat["answers"] for seat in row["seats"]] == [{}, {}]
+        assert [ticket["answers"] for ticket in row["seats"]] == [{}, {}]
         assert row["seats"][1]["attendee"] == guest
         assert row["note"] == ""
         remaining = await decryptable_data(platform, event)

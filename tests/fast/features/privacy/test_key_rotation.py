@@ -145,7 +145,7 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
     monkeypatch.setattr(RegisterHandler, "_split_off_guests", AsyncMock(return_value=None))
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
-        old_key = (await platform.ledger.registration(ada["id"])).box.key_id
+        old_key = (await platform.ledger.registration(ada["id"])).payload.key_id
         accounts = platform.service.foundation.stores.refund_accounts
         destroy = platform.vault.destroy
 

@@ -34,11 +34,11 @@ class TruncatedLog(FastPollingLog):
 
 async def register_with_guest(platform, event, buyer_name):
     guest = {"name": "Greta", "email": "greta@example.org"}
-    seats = [
+    tickets = [
         {"category": "std", "answers": {"diet": "vegan"}},
         {"category": "std", "attendee": guest, "answers": {"diet": "kosher"}},
     ]
-    response = await platform.register(event, order_body(buyer_name) | {"seats": seats})
+    response = await platform.register(event, order_body(buyer_name) | {"seats": tickets})
     assert response.status_code == 201, response.text
 
 
@@ -97,7 +97,7 @@ async def test_deletion_skips_the_commands_of_other_events(delete, monkeypatch):
 async def guest_keys(platform, event):
     commands = [decode_command(record.value) for record in await platform.log.read(0, 0, 1_000, wait_s=0)]
     guests = [guest for each in commands if each.event == event for guest in getattr(each.body, "guests", ())]
-    return [guest.box.key_id for guest in guests if guest]
+    return [guest.payload.key_id for guest in guests if guest]
 
 
 async def test_guest_is_erased_from_a_command_that_processing_could_not_read():
@@ -105,9 +105,9 @@ async def test_guest_is_erased_from_a_command_that_processing_could_not_read():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event()
-        seats = [{"category": "std", "attendee": {"name": "Greta", "email": "greta@example.org"}}]
+        tickets = [{"category": "std", "attendee": {"name": "Greta", "email": "greta@example.org"}}]
         with patch.object(batch, "decode_command", lambda _: decode_command(b"unreadable")):
-            await platform.register(event, order_body() | {"seats": seats})
+            await platform.register(event, order_body() | {"seats": tickets})
         assert "Greta" in await decryptable_data(platform, event)
         await erase(platform, event, "greta@example.org")
         assert "Greta" not in await decryptable_data(platform, event)

@@ -152,7 +152,9 @@ async def readable_data(platform, mailbox, events):
     commands = [decode_command(record.value) for record in records]
     for event in events:
         payloads = [
-            command.box for command in commands if command.event == event and command.kind != "issue_invoice"
+            command.payload
+            for command in commands
+            if command.event == event and command.kind != "issue_invoice"
         ]
         stored[event] = str(await decrypt_payloads(platform.vault, event, payloads))
     for document in list(platform.documents._documents.values()):

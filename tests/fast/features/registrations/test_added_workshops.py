@@ -66,7 +66,7 @@ def test_only_the_buyer_is_asked_to_pay_for_an_attendees_workshop():
 
 
 async def test_the_buyers_documents_show_their_amounts():
-    taxed = [category | {"tax_percent": 19} for category in SUMMIT["categories"]]
+    taxed = [ticket_type | {"tax_percent": 19} for ticket_type in SUMMIT["categories"]]
     async with invoicing_platform(**SUMMIT | {"categories": taxed}) as (platform, event):
         link = (await platform.register(event, ORDER)).json()["link"]
         await request_invoice(platform, link, ADDRESS)

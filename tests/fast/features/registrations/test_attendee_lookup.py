@@ -115,7 +115,7 @@ async def test_guests_export_has_no_data_of_others(platform: Platform):
 async def test_export_finds_a_guest_who_was_named_by_an_edit(newest_platform: Platform):
     """Such a guest is part of the contact's payload, and has no hash."""
     event = await open_diet_event(newest_platform)
-    created = (await newest_platform.register(event, order_body(seats=2))).json()["registration"]
+    created = (await newest_platform.register(event, order_body(tickets=2))).json()["registration"]
     change = {"seats": [{"number": 2, "attendee": GINA}]}
     (
         await newest_platform.organizer.patch(f"/v1/registrations/{created['id']}", json=change)
@@ -132,7 +132,9 @@ async def test_export_reads_no_key_of_a_stranger(newest_platform: Platform):
     strangers = [
         (await platform.register(event, party(name="Eve"))).json()["registration"] for event in events
     ]
-    foreign_keys = {(await platform.ledger.registration(stranger["id"])).box.key_id for stranger in strangers}
+    foreign_keys = {
+        (await platform.ledger.registration(stranger["id"])).payload.key_id for stranger in strangers
+    }
     with patch.object(platform.vault, "keys", wraps=platform.vault.keys) as read_keys:
         export = await export_person(platform, GINA["email"])
     assert [event_data["event"] for event_data in export["events"]] == events[:1]

@@ -32,5 +32,5 @@ async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, ent
         paid = await platform.organizer.post(
             f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 100}
         )
-        seats = paid.json()["registration"]["seats"]
-        assert [seat["price"]["amount_minor"] for seat in seats] == [4000, entry_price_minor]
+        tickets = paid.json()["registration"]["seats"]
+        assert [ticket["price"]["amount_minor"] for ticket in tickets] == [4000, entry_price_minor]

@@ -73,7 +73,7 @@ def test_amounts_are_decimal():
 async def test_export_has_balances_in_major_units_for_xlsx_and_minor_units_for_csv():
     async with running_platform() as platform:
         event = await platform.open_event(**TRANSFER_PAYMENT)
-        ada = await order_by_transfer(platform, event, "Ada", seats=2)
+        ada = await order_by_transfer(platform, event, "Ada", tickets=2)
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 1250})
         (row,), _ = await export_workbook(platform, event, "by=registration")
         assert [row[name] for name in ("total", "paid", "due", "currency")] == [50.0, 12.5, 37.5, "EUR"]

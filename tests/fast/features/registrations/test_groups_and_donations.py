@@ -51,10 +51,10 @@ GALA = {
 }
 
 
-async def order(platform, event, *categories, name="Ada"):
+async def order(platform, event, *ticket_types, name="Ada"):
     """Order one of each given ticket type. Return the registration's API path and its tickets."""
     response = await platform.register(
-        event, order_body(name) | {"seats": [{"category": key} for key in categories]}
+        event, order_body(name) | {"seats": [{"category": key} for key in ticket_types]}
     )
     assert response.is_success, response.text
     return f"/v1/registrations/{response.json()['link']}", response.json()["registration"]["seats"]
@@ -112,13 +112,13 @@ async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
 
 
 @pytest.mark.parametrize(
-    "category",
+    "ticket_type",
     [TABLE | {"admits": 11}, TABLE | {"addon_to": []}, TABLE | {"after": "std"}, GIFT | {"pools": ["main"]}],
 )
-async def test_impossible_sizes_are_refused(category):
+async def test_impossible_sizes_are_refused(ticket_type):
     async with running_platform() as platform:
         response = await platform.organizer.post(
-            "/v1/events", json=EVENT | {"categories": [SINGLE, category]}
+            "/v1/events", json=EVENT | {"categories": [SINGLE, ticket_type]}
         )
         assert response.status_code == 422
         assert "admits" in response.text
@@ -198,7 +198,7 @@ async def test_an_invoice_lists_a_group_ticket_once():
         registration = await platform.ledger.registration(response.json()["registration"]["id"])
         view = await platform.ledger.event(event)
         lines = charged_to(registration.account.order, view.event, registration, "en").lines
-        assert [(len(line.seats), line.price_minor) for line in lines] == [(2, 10_000)]
+        assert [(len(line.ticket_numbers), line.price_minor) for line in lines] == [(2, 10_000)]
 
 
 async def test_check_in_opens_while_donations_are_on_sale():
@@ -278,7 +278,7 @@ async def test_the_checkout_takes_a_donation_beyond_the_order_limit(limit):
         page = await fetch_details_step(platform, event, f"n.std={limit}&n.gift=1")
         await platform.public.post(f"/e/{event}", data=form_of(page) | order_body()["contact"])
         (row,) = await registrations(platform, event)
-        assert [seat["category"] for seat in row["seats"]] == ["std"] * limit + ["gift"]
+        assert [ticket["category"] for ticket in row["seats"]] == ["std"] * limit + ["gift"]
         too_many = await platform.public.get(f"/e/{event}?step=details&n.std={limit + 1}&n.gift=1")
         assert f"at most {limit} ticket" in too_many.text
 

@@ -22,9 +22,9 @@ LOST_VERSIONS = range(2, 6)
 """Holder versions that transfers after the backup could have issued. The buyer has version 1."""
 
 
-async def create_registration(platform, seats=1):
+async def create_registration(platform, tickets=1):
     event = await platform.open_event()
-    return event, (await platform.register(event, order_body("Ada", seats))).json()["registration"]["id"]
+    return event, (await platform.register(event, order_body("Ada", tickets))).json()["registration"]["id"]
 
 
 async def status_of(platform, link):
@@ -35,7 +35,7 @@ async def status_of(platform, link):
 async def scan(platform, event, ticket_number, holder_version):
     body = {
         "scan_id": new_idempotency_key(),
-        "ticket": platform.signer.ticket(event, ticket_number, holder_version),
+        "ticket": platform.signer.ticket_code(event, ticket_number, holder_version),
     }
     response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=body)
     return "admitted" if response.is_success else response.json()["type"].rpartition("/")[2]
@@ -61,7 +61,7 @@ async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correctio
         else:
             await transfer(platform, ada)
         updated = await platform.ledger.registration(ada)
-        (ticket,) = updated.seats
+        (ticket,) = updated.items
         for lost_version in LOST_VERSIONS:
             assert await status_of(platform, platform.signer.link(ada, lost_version)) == 404
             assert await status_of(platform, platform.signer.ticket_link(ada, 1, lost_version)) == 404
@@ -71,7 +71,7 @@ async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correctio
         assert await status_of(platform, platform.signer.link(ada, updated.holder)) == 200
         assert updated.is_passed_on is not is_correction
         await simulate_restore(platform)
-        code = platform.signer.ticket(event, 1, ticket.holder)
+        code = platform.signer.ticket_code(event, 1, ticket.holder)
         assert (await platform.public.get(f"/t/{short_event(event)}/{code}")).status_code == 200
         assert await scan(platform, event, 1, ticket.holder) == "admitted"
 
@@ -79,7 +79,7 @@ async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correctio
 async def test_ticket_split_off_again_after_a_restore_gets_a_new_link():
     """The new registration has the same id as the lost one, so only the holder version differs."""
     async with running_platform() as platform:
-        _, ada = await create_registration(platform, seats=2)
+        _, ada = await create_registration(platform, tickets=2)
         await simulate_restore(platform)
         path = f"/v1/registrations/{platform.signer.link(ada, 1)}/offers"
         offer = (await platform.public.post(path, json={"seat": 2})).json()["offer"]

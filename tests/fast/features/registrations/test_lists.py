@@ -42,7 +42,7 @@ async def test_pagination_returns_each_registration_once_in_arrival_order():
         assert [row["id"] for row in rows] == [body["registration"]["id"] for body in created]
         assert [row["contact"]["name"] for row in rows] == [f"P{number}" for number in range(7)]
         assert [row["status"] for row in rows] == ["cancelled"] + ["confirmed"] * 5 + ["waitlisted"]
-        assert all("ticket" not in seat for row in rows for seat in row["seats"])
+        assert all("ticket" not in ticket for row in rows for ticket in row["seats"])
 
 
 async def test_list_filters_by_status_and_case_insensitive_email():
@@ -121,7 +121,7 @@ async def test_export_by_ticket_has_attendee_names_and_ticket_codes():
         rows = parse_ndjson((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
         assert [row["name"] for row in rows] == ["Ada", "Byron"]
         assert [row["ticket"] for row in rows] == [
-            seat["ticket"] for seat in created["registration"]["seats"]
+            ticket["ticket"] for ticket in created["registration"]["seats"]
         ]
 
 

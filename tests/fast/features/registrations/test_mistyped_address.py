@@ -120,8 +120,8 @@ async def test_console_corrects_the_address_for_a_cancelled_event(rules_version)
 async def test_correction_revokes_unclaimed_links_and_offers(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         event = await platform.open_event(attendee_names=True, passing_on=True)
-        seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        created = (await platform.register(event, order_body() | {"seats": seats})).json()
+        tickets = [{"category": "std"}, {"category": "std", "answers_later": True}]
+        created = (await platform.register(event, order_body() | {"seats": tickets})).json()
         path = f"/v1/registrations/{created['link']}"
         first, second = (await platform.public.get(path)).json()["registration"]["seats"]
         offer = (await platform.public.post(f"{path}/offers", json={"seat": first["number"]})).json()["offer"]
@@ -178,7 +178,7 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
         member = await sign_in()
         path = f"/v1/registrations/{ada['id']}"
         old_link = platform.signer.order_link(ada["id"], 1)
-        mistyped_key_id = (await platform.ledger.registration(ada["id"])).box.key_id
+        mistyped_key_id = (await platform.ledger.registration(ada["id"])).payload.key_id
         await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
         await refund_client.refund(ada)
         assert await enter_account(platform, old_link) == 204

@@ -57,7 +57,7 @@ async def test_an_unpaid_order_has_the_date_and_a_cancelled_table_is_one_line():
 
 
 async def test_new_invoices_name_each_workshop_and_its_day_and_issued_ones_stay():
-    taxed = [category | {"tax_percent": 19} for category in SUMMIT["categories"]]
+    taxed = [ticket_type | {"tax_percent": 19} for ticket_type in SUMMIT["categories"]]
     async with invoicing_platform(rules_version=13, **SUMMIT | {"categories": taxed}) as (platform, event):
         order = (await platform.register(event, SUMMIT_ORDER)).json()["registration"]["id"]
         await request_invoice(platform, order, ADDRESS)
@@ -88,7 +88,7 @@ async def test_the_console_names_workshops_and_merges_price_steps():
 
 @pytest.mark.parametrize("field", ["places", "unpaid", "returned", "amount_minor", "tax_minor"])
 async def test_the_products_of_a_report_add_up_to_its_categories(field):
-    taxed = [category | {"tax_percent": 25} for category in SUMMIT["categories"]]
+    taxed = [ticket_type | {"tax_percent": 25} for ticket_type in SUMMIT["categories"]]
     async with running_platform() as platform:
         event = await platform.open_event(**SUMMIT | {"categories": taxed})
         await platform.register(event, SUMMIT_ORDER)
@@ -106,7 +106,7 @@ async def test_the_products_of_a_report_add_up_to_its_categories(field):
 async def test_a_filter_and_a_check_in_list_for_a_ticket_type_include_its_early_birds():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**SUMMIT)
-        await platform.register(event, order_body("Grace", category="early"))
+        await platform.register(event, order_body("Grace", ticket_type="early"))
         await platform.register(event, order_body("Bob"))
         member, path = await sign_in(), f"/console/events/{event}"
         assert "category=early%2Cstd" in await member.open(f"{path}/people")
@@ -154,7 +154,7 @@ async def test_the_tickets_tab_names_workshops_and_offers_more():
 
 
 @pytest.mark.parametrize(
-    ("stored", "boxes", "changes", "saved"),
+    ("stored", "payloads", "changes", "saved"),
     [
         ([], {"early,std": ""}, {"early,std": "1"}, ["early", "std"]),
         (["std", "early"], {"early,std": "1"}, {"early,std": "", "slots": "1"}, ["slots"]),
@@ -162,14 +162,14 @@ async def test_the_tickets_tab_names_workshops_and_offers_more():
     ],
 )
 async def test_a_question_has_one_checkbox_for_all_price_steps_unless_it_is_for_only_some(
-    stored, boxes, changes, saved
+    stored, payloads, changes, saved
 ):
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**SUMMIT, form={"questions": [JOB | {"categories": stored}]})
         member, path, prefix = await sign_in(), f"/console/events/{event}/settings/question", "q0.ticket."
         fields = form_of(await member.open(f"{path}?row=job"))
         shown = {name.removeprefix(prefix): text for name, text in fields.items() if name.startswith(prefix)}
-        assert shown == boxes | {"slots": ""}
+        assert shown == payloads | {"slots": ""}
         await member.send(fields | {prefix + keys: text for keys, text in changes.items()}, path)
         (question,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["form"]["questions"]
         assert question["categories"] == saved
@@ -178,8 +178,8 @@ async def test_a_question_has_one_checkbox_for_all_price_steps_unless_it_is_for_
 async def test_the_answers_of_a_ticket_type_include_its_early_birds():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**SUMMIT, form={"questions": [JOB]})
-        seats = [seat | {"answers": {"job": "Smith"}} for seat in SUMMIT_ORDER["seats"]]
-        await platform.register(event, SUMMIT_ORDER | {"seats": seats})
+        tickets = [ticket | {"answers": {"job": "Smith"}} for ticket in SUMMIT_ORDER["seats"]]
+        await platform.register(event, SUMMIT_ORDER | {"seats": tickets})
         member, path = await sign_in(), f"/console/events/{event}/reports"
         assert re.findall(r"reports\?category=([\w,]+)", await member.open(path)) == ["early,std", "slots"]
         for keys, count in (("early,std", 2), ("early", 1), ("early,slots", 2)):

@@ -193,7 +193,7 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         created = [
             (await platform.register(event, body)).json()["registration"]
             for body in (
-                order_body("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, seats=1)
+                order_body("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, tickets=1)
                 | {"seats": with_dinner},
                 order_body("Bo", answers={"diet": "vegan", "days": ["sun"]}, metadata={"crm": "A 7"}),
                 order_body("Cy") | {"seats": with_dinner},

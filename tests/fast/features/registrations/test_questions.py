@@ -55,7 +55,7 @@ async def test_limits_and_conditions_are_checked():
             response = await platform.register(event, family(child(**answers)))
             assert faulty_fields(response) == [f"/seats/0/answers/{key}" for key in invalid_keys], answers
         for cakes, is_valid in (0, True), ("2,5", True), (2.6, False), ("-1", False):
-            body = order_body(category="helper", answers={"cakes": cakes}, form_version=1)
+            body = order_body(ticket_type="helper", answers={"cakes": cakes}, form_version=1)
             assert (await platform.register(event, body)).is_success is is_valid
 
 

@@ -19,7 +19,7 @@ async def test_registration_with_free_capacity_returns_201_with_tickets_and_link
         body = response.json()
         assert response.status_code == 201
         assert body["registration"]["status"] == "confirmed"
-        assert [seat["ticket"][:2] for seat in body["registration"]["seats"]] == ["T1", "T1"]
+        assert [ticket["ticket"][:2] for ticket in body["registration"]["seats"]] == ["T1", "T1"]
         assert body["registration"]["arrival"] == f"0.{body['decision']['offset']}"
         assert response.headers["location"] == f"/v1/registrations/{body['link']}"
         assert body["url"].endswith(f"/r/{body['link']}")

@@ -62,11 +62,11 @@ async def test_reading_by_link_returns_personal_data_and_appends_no_command():
         assert view["consents"][0]["time"] == "2031-01-01T00:00:00Z"
         assert view["consents"][1]["time"] == view["registration"]["decided_at"]
         assert view["link"] == created["link"]
-        seats = view["registration"]["seats"]
-        assert [seat["answers"] for seat in seats] == [{"diet": "nuts"}, {}]
-        assert [seat["attendee"] for seat in seats] == [None, {"name": "Byron", "email": None}]
-        assert [seat["ticket"] for seat in seats] == [
-            seat["ticket"] for seat in created["registration"]["seats"]
+        tickets = view["registration"]["seats"]
+        assert [ticket["answers"] for ticket in tickets] == [{"diet": "nuts"}, {}]
+        assert [ticket["attendee"] for ticket in tickets] == [None, {"name": "Byron", "email": None}]
+        assert [ticket["ticket"] for ticket in tickets] == [
+            ticket["ticket"] for ticket in created["registration"]["seats"]
         ]
         head = await platform.public.head(f"/v1/registrations/{created['link']}")
         assert (head.status_code, head.content) == (200, b"")
@@ -160,9 +160,9 @@ async def test_single_tickets_can_be_cancelled_or_changed_to_another_type():
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
         path = f"/v1/registrations/{created['link']}"
-        numbers = [seat["number"] for seat in created["registration"]["seats"]]
+        numbers = [ticket["number"] for ticket in created["registration"]["seats"]]
         partly_cancelled = await platform.public.post(f"{path}/cancel", json={"seat": numbers[0]})
-        assert [seat["status"] for seat in partly_cancelled.json()["registration"]["seats"]] == [
+        assert [ticket["status"] for ticket in partly_cancelled.json()["registration"]["seats"]] == [
             "cancelled",
             "active",
         ]
@@ -220,12 +220,12 @@ async def test_transferring_one_ticket_creates_a_separate_registration():
         number = created["registration"]["seats"][1]["number"]
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}, "seat": number}
         await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
-        seats = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
+        tickets = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
             "seats"
         ]
-        assert ["ticket" in seat for seat in seats] == [True, False]
-        assert (seats[1]["status"], seats[1]["passed_on"]) == ("cancelled", True)
-        assert "Mary" not in json.dumps(seats)
+        assert ["ticket" in ticket for ticket in tickets] == [True, False]
+        assert (tickets[1]["status"], tickets[1]["passed_on"]) == ("cancelled", True)
+        assert "Mary" not in json.dumps(tickets)
         both = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [item["contact"]["name"] for item in both] == ["Ada", "Mary"]
         page = await platform.public.get(f"/r/{created['link']}")
@@ -284,8 +284,8 @@ async def test_patch_changes_only_the_given_fields():
         assert repeated.headers["idempotent-replayed"] == "true"
         undone = {"seats": [{"number": number, "attendee": None, "answers": {"diet": None}}]}
         await platform.public.patch(path, json=undone)
-        seats = (await platform.public.get(path)).json()["registration"]["seats"]
-        assert (seats[1]["attendee"], seats[1]["answers"]) == (None, {})
+        tickets = (await platform.public.get(path)).json()["registration"]["seats"]
+        assert (tickets[1]["attendee"], tickets[1]["answers"]) == (None, {})
 
 
 async def test_newer_form_version_applies_only_when_answers_change():
@@ -433,11 +433,12 @@ async def test_only_the_first_concurrent_request_with_the_same_if_match_succeeds
     async with running_platform() as platform:
         created = (await platform.register(await platform.open_event(), order_body("Ada", 3))).json()
         path = f"/v1/registrations/{created['link']}/cancel"
-        seats = created["registration"]["seats"]
+        tickets = created["registration"]["seats"]
         headers = {"prefer": "respond-async", "if-match": '"1"'}
         await platform.stop_processing()
         pending = [
-            await platform.public.post(path, json={"seat": seat["number"]}, headers=headers) for seat in seats
+            await platform.public.post(path, json={"seat": ticket["number"]}, headers=headers)
+            for ticket in tickets
         ]
         await platform.start_processing()
         decided = [

@@ -73,7 +73,7 @@ async def test_each_persons_text_ends_with_their_own_key(erased, kept):
         await texts_written()
         (row,) = await platform.order_rows.texts([event], 0, 9)
         assert len(row.text.parts) == 2 and "example" not in repr(row)
-        payloads = {"buyer": registration.box, "guest": registration.seats[0].box}
+        payloads = {"buyer": registration.payload, "guest": registration.items[0].payload}
         await platform.vault.destroy([payloads[erased].key_id])
         search = process_without_feed(platform)
         assert await found(search, [event], f"{erased}@") == []

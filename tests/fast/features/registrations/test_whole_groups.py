@@ -39,15 +39,17 @@ async def test_a_buyer_returns_tickets_down_to_the_smallest_group_or_all():
     async with running_platform() as platform:
         event = await open_event_client(platform, ROOMS)
         order = await buy(event, *[IN_VAULT] * 4, GIFT)
-        assert (await event.cancel_as_attendee(order, seat=4)).is_success
+        assert (await event.cancel_as_attendee(order, ticket_number=4)).is_success
         assert (
-            (await event.cancel_as_attendee(order, seat=3)).json()["type"].endswith("organizer_must_change")
+            (await event.cancel_as_attendee(order, ticket_number=3))
+            .json()["type"]
+            .endswith("organizer_must_change")
         )
         assert 'name="seat" value="3"' not in (await platform.public.get(f"/r/{order['link']}/cancel")).text
         await act(event, order, "cancel", seat=3)
         assert await taken(event) == {"vault/1": 2}
         assert (await event.cancel_as_attendee(order, together=[2])).status_code == 422
-        assert (await event.cancel_as_attendee(order, seat=1, together=[2])).is_success
+        assert (await event.cancel_as_attendee(order, ticket_number=1, together=[2])).is_success
         assert await taken(event) == {}
 
 
@@ -109,11 +111,13 @@ async def test_a_cancelled_slot_ends_an_unpaid_donation_and_leads_to_the_dates_o
 
 @pytest.mark.parametrize(("days", "heading"), [([], "Please choose a time."), (None, "You’re going")])
 async def test_an_order_asks_for_a_new_time_if_its_only_appointment_is_cancelled(days, heading):
-    categories = [{"key": "std", "days": days}, {"key": "talk", "addon_to": ["std"]}]
+    ticket_types = [{"key": "std", "days": days}, {"key": "talk", "addon_to": ["std"]}]
     programme = [programme_item("room", "19:00", "talk")]
     async with running_platform() as platform:
-        event = await open_event_client(platform, {"categories": categories, "programme": programme})
-        order = await event.order(seats=[TICKET | {"timed_addons": [{"category": "talk", "slot": "room/1"}]}])
+        event = await open_event_client(platform, {"categories": ticket_types, "programme": programme})
+        order = await event.order(
+            tickets=[TICKET | {"timed_addons": [{"category": "talk", "slot": "room/1"}]}]
+        )
         assert "You’re going" in (await platform.public.get(f"/r/{order['link']}")).text
         await event.call("POST", "/slots/cancel", slots=["room/1"])
         await settle()
@@ -158,17 +162,17 @@ async def test_a_discontinued_type_gives_one_mail_one_correction_and_a_fact_per_
 
 
 @pytest.mark.parametrize(
-    ("seats", "cards"),
+    ("tickets", "cards"),
     [
         ([TABLE], 1),
         ([IN_VAULT] * 4, 1),
         ([TABLE, TABLE | {"joins_group": True, "attendee": {"name": "Bob"}}], 4),
     ],
 )
-async def test_a_group_without_named_members_has_one_code_on_its_page_and_in_its_mail(seats, cards):
+async def test_a_group_without_named_members_has_one_code_on_its_page_and_in_its_mail(tickets, cards):
     async with event_with_mail(**ROOMS) as harness:
         event, public = EventClient(harness.platform, harness.event), harness.platform.public
-        order = await event.order("Ada", seats)
+        order = await event.order("Ada", tickets)
         await settle()
         (mail,) = harness.mailbox.sent.values()
         assert mail.content.count(b"Content-Type: image/png") == cards

@@ -34,9 +34,9 @@ FESTIVAL = EVENING | {
 }
 
 
-async def place_order(platform, event, name, *categories, addons=()):
-    seats = [{"category": key, "addons": addons} for key in categories]
-    response = await platform.register(event, order_body(name) | {"seats": seats})
+async def place_order(platform, event, name, *ticket_types, addons=()):
+    tickets = [{"category": key, "addons": addons} for key in ticket_types]
+    response = await platform.register(event, order_body(name) | {"seats": tickets})
     assert response.is_success, response.text
     return response.json()["registration"]
 
@@ -85,7 +85,7 @@ async def test_tickets_without_another_day_are_cancelled(refund, amount_field):
         assert [row["payment"]["due_minor"] for row in rows[1:]] == [3000, 0, 0]
         assert set(await notices_of(platform) - before) - {NoticeKind.DAY_CANCELLED} == {
             NoticeKind.CANCELLED,
-            NoticeKind.SEAT_CANCELLED,
+            NoticeKind.TICKET_CANCELLED,
         }
 
 
@@ -95,7 +95,7 @@ def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     ticket = make_ticket_type("std", price_minor=3000, valid_days=("day-2",))
     terms = PaymentTerms(transfer=BankTransfer("Club", IBAN, days=1))
-    event = partition.create(event_spec(categories=(ticket,), payment=terms).with_days(days))
+    event = partition.create(event_spec(ticket_types=(ticket,), payment=terms).with_days(days))
     held = partition.registration(partition.registered(event))
     partition.advance_time(9 * 86_400)
     partition.submit(ExpireHold(held.id, held.hold_number), event, actor=Actor.SYSTEM)

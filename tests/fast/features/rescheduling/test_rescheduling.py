@@ -81,7 +81,9 @@ async def test_used_tickets_stay_used_and_are_promised_no_refund(method, path):
         mails = await mails_after(harness, event_client.call(method, path, **NEXT_DAY_TIMES))
         assert "refund" not in mails["ada"] and "unused tickets for a full refund" in mails["bob"]
         assert (await event_client.scan(ada)).status_code == 409
-        assert (await event_client.cancel_as_attendee(bob, seat=bob["seats"][1]["number"])).is_success
+        assert (
+            await event_client.cancel_as_attendee(bob, ticket_number=bob["seats"][1]["number"])
+        ).is_success
 
 
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])
@@ -116,7 +118,7 @@ async def test_appointments_follow_a_later_start_with_one_mail():
     """The mail has the old and the new time of each of the reader's appointments."""
     async with event_with_mail(**EXAM) as harness:
         event_client = EventClient(harness.platform, harness.event)
-        await event_client.order(seats=slot_order_body("Ada", "", "oral/2", "oral/3")["seats"])
+        await event_client.order(tickets=slot_order_body("Ada", "", "oral/2", "oral/3")["seats"])
         text = (
             await mails_after(harness, event_client.call("POST", "/reschedule", starts_at="2031-10-04T20:00"))
         )["ada"]
@@ -128,7 +130,7 @@ async def test_appointments_follow_a_later_start_with_one_mail():
 async def test_extending_the_event_moves_no_slot_and_sends_no_mail():
     async with event_with_mail(**EVENT_WITH_SLOTS) as harness:
         event_client = EventClient(harness.platform, harness.event)
-        await event_client.order(seats=SECOND_VISIT)
+        await event_client.order(tickets=SECOND_VISIT)
         before = await event_client.slot_starts()
         longer = event_client.call(
             "POST", "/reschedule", starts_at="2031-10-03T18:00", ends_at="2031-10-04T22:00"
@@ -155,7 +157,7 @@ async def test_slots_can_be_added_before_and_after_without_moving_existing_ones(
     """The event grows to span the slots, and only moving them sends a mail."""
     async with event_with_mail(**EVENT_WITH_SLOTS) as harness:
         event_client = EventClient(harness.platform, harness.event)
-        await event_client.order(seats=SECOND_VISIT)
+        await event_client.order(tickets=SECOND_VISIT)
         for time, count in ("18:00", 9), ("18:00", 10), ("17:30", 11):
             before = await event_client.slot_starts()
             change = event_client.call("PATCH", programme=[programme_item("visit", time, "std", count=count)])
@@ -177,7 +179,7 @@ async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(
         event_client = await open_event_client(
             platform, EVENING, programme=[programme_item("visit", "19:00", "std") | {"day": 2}]
         )
-        order = await event_client.order(seats=SECOND_VISIT)
+        order = await event_client.order(tickets=SECOND_VISIT)
         links = platform.service.features.door_access.links
         link = await links.get(
             "acme", (await event_client.call("POST", "/doors", expires_at="2031-10-05T02:00:00Z"))["id"]
@@ -198,10 +200,10 @@ async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(
 
 async def test_rescheduling_moves_the_end_of_sales_but_not_past_opening_or_closing_times():
     wall_clock.move_to("2031-10-02T10:00")
-    categories = [{"key": "early", "closes_at": "2031-10-01T00:00:00Z"}, {"key": "std", "after": "early"}]
+    ticket_types = [{"key": "early", "closes_at": "2031-10-01T00:00:00Z"}, {"key": "std", "after": "early"}]
     window = {"opens_at": "2031-09-30T00:00:00.000Z", "closes_at": "2031-10-04T17:00:00Z"}
     async with running_platform() as platform:
-        event_client = await open_event_client(platform, EVENING, categories=categories, windows=[window])
+        event_client = await open_event_client(platform, EVENING, categories=ticket_types, windows=[window])
         event = await event_client.call("POST", "/reschedule", starts_at="2031-10-11T19:00")
         assert event["windows"] == [window | {"closes_at": "2031-10-11T17:00:00.000Z"}]
         assert event["categories"][0]["closes_at"].startswith("2031-10-01")

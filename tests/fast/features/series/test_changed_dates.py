@@ -234,8 +234,8 @@ async def test_a_corrected_time_zone_moves_the_deadlines_of_all_dates():
 
 async def test_a_donor_can_open_the_order_of_a_cancelled_date():
     async with running_platform() as platform:
-        categories = [ticket_type("std", 4000), ticket_type("gift", 500, pools=(), admits=0)]
-        _, (first, *_) = await priced_series(platform, categories=categories)
+        ticket_types = [ticket_type("std", 4000), ticket_type("gift", 500, pools=(), admits=0)]
+        _, (first, *_) = await priced_series(platform, categories=ticket_types)
         link = await paid_order(platform, first, "Ada", 1, "gift")
         await EventClient(platform, first).call("POST", "/cancel")
         accepted(await platform.public.get(f"/v1/registrations/{link}/other-dates"))

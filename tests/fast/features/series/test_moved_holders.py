@@ -22,7 +22,8 @@ async def pass_on(platform, link, index):
 
 async def visible_tickets(platform, link):
     return [
-        ("ticket" in seat, seat["attendee"]) for seat in (await fetch_registration(platform, link))["seats"]
+        ("ticket" in ticket, ticket["attendee"])
+        for ticket in (await fetch_registration(platform, link))["seats"]
     ]
 
 
@@ -41,9 +42,9 @@ async def test_a_transferred_seat_of_a_table_stays_with_its_holder(index):
         order = await fetch_registration(platform, link)
         assert (order["status"], order["payment"]["total_minor"]) == ("confirmed", 10000)
 
-        ticket = (await platform.ledger.registration(order["id"])).seats[index]
+        ticket = (await platform.ledger.registration(order["id"])).items[index]
         scan = {
-            "ticket": platform.signer.ticket(events[2], ticket.number, ticket.holder),
+            "ticket": platform.signer.ticket_code(events[2], ticket.number, ticket.holder),
             "scan_id": "scan-1",
         }
         admitted = accepted(await platform.organizer.post(f"/v1/events/{events[2]}/check-ins", json=scan))
@@ -76,17 +77,17 @@ async def test_a_transfer_during_the_change_of_date_keeps_the_old_date(monkeypat
 
 async def test_names_and_consents_follow_their_tickets_after_one_was_cancelled():
     photos = {"key": "photos", "label": "Photos", "kind": "permission", "scope": "seat"}
-    seats = [
+    tickets = [
         {"category": "std", "attendee": {"name": name}, "answers": {"photos": name != "Cy"}}
         for name in ("Bo", "Cy", "Di")
     ]
     async with running_platform() as platform:
         _, events = await priced_series(platform, form={"version": 1, "questions": [photos]})
-        link = accepted(await platform.register(events[0], order_body() | {"seats": seats}))["link"]
+        link = accepted(await platform.register(events[0], order_body() | {"seats": tickets}))["link"]
         before = await fetch_registration(platform, link)
         accepted(await post_as_holder(platform, link, "cancel", seat=before["seats"][0]["number"]))
         wall_clock.advance(60_000)
         moved = accepted(await post_as_holder(platform, link, "other-dates", event=events[1]))
         after = await fetch_registration(platform, moved["link"])
-        assert [seat["attendee"]["name"] for seat in after["seats"]] == ["Cy", "Di"]
+        assert [ticket["attendee"]["name"] for ticket in after["seats"]] == ["Cy", "Di"]
         assert after["consents"] == [before["consents"][1] | {"key": "photos.2"}]

@@ -38,7 +38,7 @@ async def change_all(platform, series, first, **patch):
 async def test_preview_lists_each_date_and_the_move_updates_calendars_and_messages():
     async with running_console() as (platform, _, sign_in):
         (series, dates), browser = await series_with_slots(platform), await sign_in()
-        order = await dates[1].order(seats=SECOND_SLOT)
+        order = await dates[1].order(tickets=SECOND_SLOT)
         await schedule_message(dates[1], "Thanks", when="at", time="2031-03-25T21:00:00Z")
         await dates[2].call("POST", "/reschedule", starts_at="2031-04-01T10:00")
         await dates[3].call("PATCH", title="Special")
@@ -103,7 +103,7 @@ async def test_every_date_and_its_free_slots_can_be_chosen_for_a_change_of_date(
         )
         last = EventClient(platform, (await fetch_dates(platform, series))[-1]["event"])
         await last.order("Bob", SECOND_SLOT)
-        path = f"/r/{(await first.order(seats=SECOND_SLOT))['link']}/date"
+        path = f"/r/{(await first.order(tickets=SECOND_SLOT))['link']}/date"
         assert "month=2031-11" in (await platform.public.get(path)).text
         form = form_of((await platform.public.get(path, params={"month": "2031-11", "date": last.id})).text)
         assert (form["date"], form["slot"]) == (last.id, "room/1")

@@ -81,5 +81,5 @@ async def test_cancelled_visit_returns_to_its_pass_after_a_restore():
         assert (await visits.advance(record)).value.stage == "booked"
         assert (await passes.post_as_holder(platform, visit_link, "cancel")).status_code == 200
         await visits.advance(await visits.records.get("acme", record.id))
-        visit_pass = (await platform.ledger.registration(record.value.card)).card
+        visit_pass = (await platform.ledger.registration(record.value.pass_id)).pass_state
         assert not visit_pass.uses

@@ -9,12 +9,12 @@ from __future__ import annotations
 import hashlib
 import hmac
 import unicodedata
-from dataclasses import replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import (
     Attendee,
     Consent,
@@ -33,7 +33,7 @@ ADA = Person(
     "en",
     attendees=[None, Attendee("Byron")],
     answers={"diet": "none", "news": True},
-    seat_answers=[{"size": "M"}, None],
+    ticket_answers=[{"size": "M"}, None],
     metadata={"campaign": "x"},
     consents=[Consent("terms", "1", time=None)],
 )

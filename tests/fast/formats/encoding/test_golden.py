@@ -7,7 +7,7 @@ never change.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 import msgspec
 import pytest
@@ -16,7 +16,7 @@ from tests.support.goldens import Goldens
 from tests.support.paths import GOLDEN
 from tests.support.wire.examples import ENVELOPES, FACTS
 from veltrix.domain.commands import KINDS
-from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.settings import AddedLater
 from veltrix.domain.facts import FactKind
 from veltrix.formats.encoding.wire import (
     decode_command,
@@ -45,13 +45,12 @@ def test_golden_files_match_the_known_kinds():
     assert {path.stem for path in (GOLDEN / "facts/v1").iterdir()} == set(FactKind)
 
 
-@dataclass
-class Spec:
+class Spec(msgspec.Struct):
     """Sample type with two fields that were added after its first release."""
 
     slug: str
-    venue: str | None = field(default=None, metadata=ADDED_LATER)
-    seats: int = field(default=1, metadata=ADDED_LATER)
+    venue: AddedLater[str | None] = None
+    seats: AddedLater[int] = 1
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ import json
 from contextlib import suppress
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -179,7 +180,7 @@ def test_integer_beyond_53_bits_is_malformed(kind: str, field: str):
     value = command_json(kind)
     for number in (0, INT_MAX, -INT_MAX):
         value["body"][field] = number
-        assert getattr(decode_command(json.dumps(value).encode()).body, field) == number
+        assert msgspec.to_builtins(decode_command(json.dumps(value).encode()).body)[field] == number
     for number in (INT_MAX + 1, -INT_MAX - 1, 10**30):
         value["body"][field] = number
         assert refusal_of(value) is Refusal.MALFORMED

@@ -59,7 +59,7 @@ def test_decoration_never_changes_the_parsed_value(seed):
         assert parse_vat_id(text, random.choice(("DE", "US", "NO", ""))) == vat_id, text
     for _ in range(30):
         text = decorated(random, grouped(random, TICKET), ("Ticket ", "Code: ", "Ticket 1: "))
-        assert parse_scan(text).ticket == TICKET, text
+        assert parse_scan(text).ticket_code == TICKET, text
         text = decorated(random, "sk_test_4aB-c", ("Secret key: ", "STRIPE_KEY=", "Bearer "))
         assert parse_secret(text) == "sk_test_4aB-c", text
         text = decorated(random, random.choice(("#33AA66", "3a6", "rgb(51, 170, 102)")), ("HEX ", "Farbe: "))
@@ -144,7 +144,7 @@ async def test_pasted_codes_find_their_registration():
         )
         orders = [(await platform.register(event, order_body(name))).json() for name in ("Ada", "Bob")]
         registration = await platform.externals.ports.queries.registration(orders[0]["registration"]["id"])
-        ticket = platform.signer.ticket(event, registration.seats[0].number, 1)
+        ticket = platform.signer.ticket_code(event, registration.items[0].number, 1)
         for code in (payment_reference(registration), ticket, ticket[:12]):
             text = decorated(Random(len(code)), code, ("Verwendungszweck: ", "Ref. ", "Code: "))
             page = (

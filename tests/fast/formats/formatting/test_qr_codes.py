@@ -40,7 +40,7 @@ from veltrix.formats.formatting.qr_codes import (
 
 pytestmark = pytest.mark.extended
 
-TICKET_CODE = Signer(b"s" * 32).ticket("evt_" + "1" * 32, seat=4_000_000_000, holder=9)
+TICKET_CODE = Signer(b"s" * 32).ticket_code("evt_" + "1" * 32, ticket_number=4_000_000_000, holder=9)
 EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
 BASE_URLS = (
     "https://tickets.example.org",
@@ -54,11 +54,11 @@ BASE_URLS = (
 @settings(max_examples=25)
 @given(
     host=st.sampled_from(BASE_URLS),
-    seat=st.integers(0, 2**32 - 1),
+    ticket_number=st.integers(0, 2**32 - 1),
     secret=st.binary(min_size=32, max_size=32),
 )
-def test_ticket_code_matches_segno_at_every_size(host, seat, secret):
-    ticket = Signer(secret).ticket(EVENT, seat, holder=1)
+def test_ticket_code_matches_segno_at_every_size(host, ticket_number, secret):
+    ticket = Signer(secret).ticket_code(EVENT, ticket_number, holder=1)
     text = ticket_url(host, EVENT, ticket)
     code = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
     assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
@@ -92,7 +92,7 @@ def test_png_has_segnos_modules_and_a_quiet_zone(length):
 
 
 def test_ticket_png_is_under_700_bytes_in_base64():
-    ticket = Signer(b"s" * 32).ticket(EVENT, seat=4_000_000_000, holder=9)
+    ticket = Signer(b"s" * 32).ticket_code(EVENT, ticket_number=4_000_000_000, holder=9)
     assert len(base64.b64encode(ticket_qr_code(BASE_URLS[0], EVENT, ticket).png())) < 700
 
 
@@ -136,11 +136,11 @@ def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
 async def test_pages_render_ticket_codes_without_calling_segno(base_url):
     async with running_platform(fast_settings(base_url=base_url)) as platform:
         event = await platform.open_event()
-        order = order_body("Ada", seats=2)
+        order = order_body("Ada", tickets=2)
         created = (await platform.register(event, order)).json()
         links = [
-            ticket_url(base_url, created["registration"]["event"], seat["ticket"]).encode()
-            for seat in created["registration"]["seats"]
+            ticket_url(base_url, created["registration"]["event"], ticket["ticket"]).encode()
+            for ticket in created["registration"]["seats"]
         ]
         compute_shared_tables(base_url)
         with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:

@@ -7,7 +7,6 @@ the HTML part, `<a class="fill"` is a button.
 """
 
 import re
-from dataclasses import replace
 from importlib.resources import files
 
 import pytest
@@ -18,6 +17,7 @@ from tests.support.notification.harness import NOW_MS, SENDER, SIGNER, event_spe
 from tests.support.notification.mails import HOLDS, event, notice_data, render_notice
 from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
+from veltrix.domain.values import replace
 from veltrix.features.invitations.sending import EventInvitationMail, InvitationCancelledMail
 from veltrix.features.messaging.combined_mails import CombinedMail
 from veltrix.features.messaging.direct_mail_rendering import render_mail
@@ -63,7 +63,7 @@ CONFIRMED = booking.BookingConfirmedMail(
     amount=AMOUNT,
     amount_label="due",
     paid=AMOUNT,
-    practice=True,
+    test_mode=True,
     bank_transfer=TRANSFER,
     url=URL,
 )
@@ -227,7 +227,7 @@ DIRECT_MAIL_EXAMPLES = [
     replace(PAYMENT, reversed=True),
     replace(PAYMENT, cancelled=True, amount_label=""),
     *(
-        payer_mails.PayerRefundMail("en", TITLE, AMOUNT, practice=True, outcome=how)
+        payer_mails.PayerRefundMail("en", TITLE, AMOUNT, test_mode=True, outcome=how)
         for how in ("", "failed", "otherwise")
     ),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=True),
@@ -382,7 +382,7 @@ def test_course_confirmation_has_the_expected_text_and_branding():
         amount="€75",
         amount_label="at_door",
         paid="",
-        practice=False,
+        test_mode=False,
         bank_transfer=None,
         url=URL,
     )

@@ -8,7 +8,6 @@ the waitlisted registrations before it.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 from tests.support.platform import order_body, running_platform, until
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
@@ -21,6 +20,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
+from veltrix.domain.values import replace
 from veltrix.foundation.commands.waitlist_positions import WaitlistPositions
 
 EVENT_ID = entity_id(EVENT, 0, 0, "x")
@@ -36,8 +36,8 @@ def make_registration(arrival, status=WAITING):
         arrival,
         status,
         person="p",
-        box=EncryptedPayload("k", "c", form_version=1, sealed=b""),
-        seats=(),
+        payload=EncryptedPayload("k", "c", form_version=1, sealed=b""),
+        items=(),
         decided_ms=0,
         changed_ms=0,
     )
@@ -103,15 +103,15 @@ def with_addons(arrival, *addons, status=CONFIRMED):
     status).
     """
     registration = make_registration(arrival, status)
-    registration.seats = tuple(
+    registration.items = tuple(
         Ticket(
             number,
-            category,
+            ticket_type,
             price_minor=0,
             currency="EUR",
             addon=AddOn(ticket=1, arrival=asked_at, status=AddOnStatus(state)),
         )
-        for number, category, asked_at, state in addons
+        for number, ticket_type, asked_at, state in addons
     )
     return registration
 

@@ -84,7 +84,7 @@ async def test_version_check_is_skipped_under_the_newest_rules(monkeypatch):
     "command",
     [
         SettleAccount(REGISTRATION_ID),
-        RecordRefund(REGISTRATION_ID, "person", amount_minor=1, source=MoneySource.BY_HAND, seat=1),
+        RecordRefund(REGISTRATION_ID, "person", amount_minor=1, source=MoneySource.BY_HAND, ticket_number=1),
     ],
 )
 async def test_command_or_field_newer_than_pinned_rules_is_refused_not_translated(

@@ -6,7 +6,6 @@ each read completes.
 """
 
 import asyncio
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -17,6 +16,7 @@ from tests.support.series.courses import create_course_series
 from tests.support.series.processes import simulate
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.values import replace
 from veltrix.foundation.records.cache import RecordCache
 from veltrix.foundation.web.authentication import Authenticator, new_api_key
 from veltrix.foundation.web.problems import Problem
@@ -86,7 +86,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
 
         await asyncio.gather(*map(register, range(12)))
         registrations = await simulation.platform.ledger.registrations(Filter(event), after=-1, limit=100)
-        assert [registration.seats[1].box not in (None, UNSET) for registration in registrations] == [
+        assert [registration.items[1].payload not in (None, UNSET) for registration in registrations] == [
             True
         ] * 12
 

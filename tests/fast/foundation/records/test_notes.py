@@ -158,8 +158,8 @@ async def test_earlier_notes_are_erased_with_a_guest():
     """Earlier notes may be about the guest, although the guest has a separate key. Later notes are kept."""
     async with running_platform() as platform:
         event = await platform.open_event()
-        seats = [{"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}]
-        ada = (await platform.register(event, order_body("Ada") | {"seats": seats})).json()["registration"][
+        tickets = [{"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}]
+        ada = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()["registration"][
             "id"
         ]
         for text, kept in (("Bo is diabetic", ""), ("Front row", "Front row")):

@@ -228,7 +228,7 @@ async def form_version_outdated(platform):
 
 
 async def unknown_category(platform):
-    return await platform.register(await platform.open_event(), order_body(category="gold"))
+    return await platform.register(await platform.open_event(), order_body(ticket_type="gold"))
 
 
 async def category_not_on_sale(platform):
@@ -237,7 +237,7 @@ async def category_not_on_sale(platform):
 
 
 async def party_too_large(platform):
-    return await platform.register(await platform.open_event(), order_body(seats=11))
+    return await platform.register(await platform.open_event(), order_body(tickets=11))
 
 
 WORKSHOP_ADDON = {"key": "rust", "addon_to": [], "pools": ["main"]}
@@ -248,10 +248,10 @@ async def slot_not_offered(platform):
     return await platform.register(await platform.open_event(), order_body() | {"seats": [ticket]})
 
 
-async def spot_not_offered(platform, spot="Z/1"):
+async def spot_not_offered(platform, seat="Z/1"):
     created = await platform.register(await platform.open_event(**THEATRE), party("Ada", "A/1", "A/2"))
     return await platform.public.post(
-        f"/v1/registrations/{created.json()['link']}/spots", json=seat_change_body(spot)
+        f"/v1/registrations/{created.json()['link']}/spots", json=seat_change_body(seat)
     )
 
 
@@ -261,7 +261,7 @@ async def spot_taken(platform):
 
 async def addon_not_allowed(platform):
     event = await platform.open_event(categories=[*EVENT["categories"], WORKSHOP_ADDON])
-    return await platform.register(event, order_body(category="rust"))
+    return await platform.register(event, order_body(ticket_type="rust"))
 
 
 async def price_refused(platform):
@@ -329,9 +329,9 @@ async def already_registered(platform):
     return await platform.register(event)
 
 
-async def seats_per_person(platform):
+async def tickets_per_person(platform):
     event = await platform.open_event(seats_per_person=1)
-    return await platform.register(event, order_body(seats=2))
+    return await platform.register(event, order_body(tickets=2))
 
 
 async def unknown_registration(platform):
@@ -410,13 +410,13 @@ async def practice_ticket(platform):
     paying = await post(platform.public, f"/v1/registrations/{created['link']}/online-payments")
     await platform.public.post(f"/practice-payments/{paying.json()['id']}", data={"do": "pay"})
     await platform.public.get(f"/r/{created['link']}/paid")
-    return await scan(platform, event, platform.signer.ticket(event, seat=1, holder=1), "1")
+    return await scan(platform, event, platform.signer.ticket_code(event, ticket_number=1, holder=1), "1")
 
 
 async def not_confirmed(platform):
     event = await platform.open_event(**HELD_UNTIL_ORGANIZER_CONFIRMS)
     await platform.register(event)
-    ticket = platform.signer.ticket(event, seat=1, holder=1)
+    ticket = platform.signer.ticket_code(event, ticket_number=1, holder=1)
     return await scan(platform, event, ticket, "1")
 
 
@@ -443,7 +443,7 @@ async def not_checked_in(platform):
 
 
 async def full(platform):
-    return await platform.register(await platform.open_event(waitlist=None), order_body(seats=4))
+    return await platform.register(await platform.open_event(waitlist=None), order_body(tickets=4))
 
 
 async def waitlist_full(platform):
@@ -635,7 +635,7 @@ async def person_erased(platform):
     event = await platform.open_event()
     created = (await platform.register(event)).json()
     await platform.vault.destroy(
-        [(await platform.ledger.registration(created["registration"]["id"])).box.key_id]
+        [(await platform.ledger.registration(created["registration"]["id"])).payload.key_id]
     )
     return await platform.public.patch(
         f"/v1/registrations/{created['link']}", json={"contact": {"name": "Eve"}}
@@ -1071,7 +1071,7 @@ async def test_only_organizers_get_the_technical_explanation_of_a_refusal():
     async with running_platform() as platform:
         event = await platform.open_event()
         path = f"/v1/events/{event}/registrations"
-        public_response = await platform.public.post(path, json=order_body(seats=11))
-        organizer_response = await platform.organizer.post(path, json=order_body(seats=11))
+        public_response = await platform.public.post(path, json=order_body(tickets=11))
+        organizer_response = await platform.organizer.post(path, json=order_body(tickets=11))
         assert "explanation" not in public_response.json()
         assert "11 seats" in organizer_response.json()["explanation"]

@@ -13,7 +13,6 @@ import json
 import re
 import time
 from collections import Counter
-from dataclasses import replace
 
 import pytest
 from rich.console import Console
@@ -21,6 +20,7 @@ from rich.console import Console
 from tests.support.load.browsers import served_shop
 from tests.support.platform import fast_settings, until
 from tests.support.serving import served_app
+from veltrix.domain.values import replace
 from veltrix.lab.browsers import crowd, visit
 from veltrix.lab.browsers.browser import Browser, Step
 from veltrix.lab.browsers.options import BrowserOptions
@@ -104,7 +104,7 @@ async def test_visitors_spread_over_events_ticket_types_and_time():
     assert failed_checks(report) == {}
     assert len(as_json(report)["browsers"]["events"]) == 2
     assert max(len(visitor.ordered_ticket_types) for visitor in report.visits) > 1
-    assert {category for visitor in report.visits for category in visitor.ordered_ticket_types} == {
+    assert {ticket_type for visitor in report.visits for ticket_type in visitor.ordered_ticket_types} == {
         "standard",
         "student",
     }

@@ -11,9 +11,9 @@ the event's rules limit that to the people who need the full pool.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.answers import (
     Arrival,
     check,
@@ -39,7 +39,7 @@ from veltrix.lab.invariants.model import differences_from_model
 EVENT_RULES = EventRules(
     "evt_1",
     capacities={"house": 1_000, "students": 1},
-    categories={"standard": ("house",), "student": ("house", "students")},
+    ticket_types={"standard": ("house",), "student": ("house", "students")},
     waitlist=500,
     exclusive=True,
     blocks_only_insufficient_pools=False,
@@ -65,7 +65,7 @@ class HistoryBuilder:
             key=f"key {offset}",
             email=f"{person}@example.org",
             name=person,
-            categories=(ticket_type,),
+            ticket_types=(ticket_type,),
             sent_ns=offset * 10,
             received_ns=offset * 10 + 5,
             outcome=Outcome.ACCEPTED,
@@ -75,7 +75,7 @@ class HistoryBuilder:
                 registration=f"reg_{person}",
                 status=status,
                 arrival=f"0.{offset}",
-                seats=tickets,
+                items=tickets,
             ),
             target=f"reg_{person}" if kind is Kind.CANCEL else "",
         )
@@ -91,7 +91,7 @@ class HistoryBuilder:
                 attempt.answer.registration,
                 attempt.answer.arrival,
                 statuses.get(attempt.name, attempt.answer.status),
-                attempt.answer.seats,
+                attempt.answer.items,
                 attempt.email,
                 attempt.name,
             )

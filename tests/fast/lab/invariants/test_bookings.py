@@ -4,13 +4,12 @@ The check reads facts. An in-memory partition produces them under the rules vers
 returning a judgement with the facts of each command.
 """
 
-from dataclasses import replace
-
 from tests.support.domain.partition import event_spec, partition_with_rules
 from tests.support.rules_versions import BOOKINGS
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.bookings import check_bookings
 
 

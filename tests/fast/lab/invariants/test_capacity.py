@@ -7,8 +7,6 @@ pool is a capacity, and a hold is a reservation with a deadline.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from veltrix.domain.events.event import (
@@ -23,6 +21,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.capacity import ObservedSeatCounts, check_seats
 
 KIND = FactKind
@@ -40,7 +39,7 @@ class EventHistory:
             starts_local="2031-10-04T19:00",
             ends_local="2031-10-04T22:00",
             pools=(PoolSpec("main", capacity),),
-            categories=(TicketType("std", Text("en", {"en": "Standard"}), ("main",)),),
+            ticket_types=(TicketType("std", Text("en", {"en": "Standard"}), ("main",)),),
             waitlist=Waitlist(size=100, mode=mode),
         )
         self.event = Event(
@@ -51,10 +50,10 @@ class EventHistory:
         self.last_ticket_number = 0
         self._add(Fact(KIND.EVENT_OPENED, "evt_1", "acme", event_after=self.event))
 
-    def register(self, name: str, status: RegistrationStatus, seats: int = 1, **changes: object) -> None:
+    def register(self, name: str, status: RegistrationStatus, tickets: int = 1, **changes: object) -> None:
         """Add the fact for a new registration."""
-        numbers = range(self.last_ticket_number + 1, self.last_ticket_number + seats + 1)
-        self.last_ticket_number += seats
+        numbers = range(self.last_ticket_number + 1, self.last_ticket_number + tickets + 1)
+        self.last_ticket_number += tickets
         registration = Registration(
             f"reg_{name}",
             "evt_1",
@@ -84,7 +83,9 @@ class EventHistory:
 
     def _put(self, kind: FactKind, name: str, registration: Registration) -> None:
         self.registrations[name] = registration
-        self._add(Fact(kind, "evt_1", "acme", registration=registration, seat=registration.seats[0].number))
+        self._add(
+            Fact(kind, "evt_1", "acme", registration=registration, ticket_number=registration.items[0].number)
+        )
 
     def _add(self, fact: Fact) -> None:
         seq = offset = len(self.facts) + 1
@@ -123,7 +124,7 @@ def test_oversold_pool_is_reported():
 
 def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
     history = EventHistory(capacity=2)
-    history.register("ann", STATUS.CONFIRMED, seats=2)
+    history.register("ann", STATUS.CONFIRMED, tickets=2)
     spec = replace(history.event.spec, pools=(PoolSpec("main", capacity=1),))
     history._add(Fact(KIND.EVENT_CHANGED, "evt_1", "acme", event_after=replace(history.event, spec=spec)))
     assert history.violations() == ""
@@ -183,28 +184,28 @@ def test_promotion_out_of_order_is_reported():
 
 def test_waiting_despite_enough_free_seats_is_reported():
     history = EventHistory(capacity=2)
-    history.register("ann", STATUS.CONFIRMED, seats=2)
+    history.register("ann", STATUS.CONFIRMED, tickets=2)
     history.register("ben", STATUS.WAITLISTED)
     history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
     assert "after the decision at 0/4 reg_ben waits for {'main': 1}" in history.violations()
     too_few_seats = EventHistory(capacity=1)
-    too_few_seats.register("ann", STATUS.WAITLISTED, seats=2)
+    too_few_seats.register("ann", STATUS.WAITLISTED, tickets=2)
     assert too_few_seats.violations() == ""
 
 
 def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
     history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
-    checked_in = tuple(replace(ticket, checked_in_ms=3_000) for ticket in history.registrations["ann"].seats)
-    not_checked_in = history.registrations["ann"].seats
-    history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
-    history.change("ann", KIND.SEAT_CHECK_IN_UNDONE, STATUS.CONFIRMED, seats=not_checked_in)
-    history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    checked_in = tuple(replace(ticket, checked_in_ms=3_000) for ticket in history.registrations["ann"].items)
+    not_checked_in = history.registrations["ann"].items
+    history.change("ann", KIND.TICKET_CHECKED_IN, STATUS.CONFIRMED, items=checked_in)
+    history.change("ann", KIND.TICKET_CHECK_IN_UNDONE, STATUS.CONFIRMED, items=not_checked_in)
+    history.change("ann", KIND.TICKET_CHECKED_IN, STATUS.CONFIRMED, items=checked_in)
     assert history.violations() == ""
-    history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    history.change("ann", KIND.TICKET_CHECKED_IN, STATUS.CONFIRMED, items=checked_in)
     assert "seat 1 was already in" in history.violations()
     history.register("ben", STATUS.HELD, hold_deadline_ms=90_000, hold_number=1)
-    history.change("ben", KIND.SEAT_CHECKED_IN, STATUS.HELD, seats=checked_in)
+    history.change("ben", KIND.TICKET_CHECKED_IN, STATUS.HELD, items=checked_in)
     assert "a ticket of a held registration was scanned" in history.violations()
 
 
@@ -219,7 +220,7 @@ def test_ticket_number_shared_by_two_registrations_is_reported():
 def test_unfinished_promotions_without_a_continuation_are_reported():
     """Promotions may span commands, but only if a continuation command follows (here at offset 6)."""
     history = EventHistory(capacity=2)
-    history.register("ann", STATUS.CONFIRMED, seats=2)
+    history.register("ann", STATUS.CONFIRMED, tickets=2)
     history.register("ben", STATUS.WAITLISTED)
     history.register("cat", STATUS.WAITLISTED)
     history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)

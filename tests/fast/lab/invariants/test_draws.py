@@ -5,8 +5,6 @@ secret with that round's signature, which together determine the results. Each c
 valid draw.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.draws import SIGNATURE, PartitionDraw
@@ -14,6 +12,7 @@ from veltrix.domain.decider import judge
 from veltrix.domain.draws.model import DrawnPool
 from veltrix.domain.facts import DRAWN, NumberedFact
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.draws import check_draws
 
 # Indexes of the draw's steps in the list of its facts.

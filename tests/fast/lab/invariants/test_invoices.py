@@ -6,8 +6,6 @@ Cancelling an invoiced ticket leaves three documents: the invoice, its cancellat
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.partition import dummy_payload
@@ -17,6 +15,7 @@ from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import INVOICE_DATE_OFFSET, Invoice, InvoiceWish, Registration
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,
@@ -32,7 +31,7 @@ def recorder() -> FactRecorder:
     recorder.decide(commands.AdoptRules(VERSION_7))
     registration = recorder.register("std", "std")
     recorder.decide(commands.IssueInvoice(registration.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
-    recorder.decide(commands.Cancel(registration.id, registration.seats[0].number))
+    recorder.decide(commands.Cancel(registration.id, registration.items[0].number))
     return recorder
 
 
@@ -46,7 +45,7 @@ def violations(recorder: FactRecorder, *invoices: Invoice) -> str:
 
 def test_invoices_issued_by_the_real_rules_pass(recorder: FactRecorder):
     assert isinstance(recorder.facts[-1], NumberedFact)
-    assert recorder.facts[-1].fact.kind is FactKind.REGISTRATION_SEAT_CANCELLED
+    assert recorder.facts[-1].fact.kind is FactKind.REGISTRATION_TICKET_CANCELLED
     assert len(recorder.facts[-1].fact.registration.invoices) == 3
     assert not list(check_invoices(recorder.facts))
 
@@ -65,7 +64,7 @@ def test_invoice_line_for_an_unbooked_date_is_reported(recorder: FactRecorder):
     """
     last = recorder.facts[-1]
     invoice = last.fact.registration.invoices[-1]
-    lines = (*invoice.lines, replace(invoice.lines[0], seats=(INVOICE_DATE_OFFSET + 1,)))
+    lines = (*invoice.lines, replace(invoice.lines[0], ticket_numbers=(INVOICE_DATE_OFFSET + 1,)))
     after = replace(last.fact.registration, booking="bok_1", invoices=(replace(invoice, lines=lines),))
     assert list(check_shared_invoices([replace(last, fact=replace(last.fact, registration=after))])) == [
         "bok_1: its invoices add up to 200, and not to 100 to 100"
@@ -75,12 +74,12 @@ def test_invoice_line_for_an_unbooked_date_is_reported(recorder: FactRecorder):
 def test_new_invoice_for_a_cancelled_ticket_is_reported(recorder: FactRecorder):
     first, cancellation, second = recorder.facts[-1].fact.registration.invoices
     registration = recorder.facts[-1].fact.registration
-    cancelled_ticket = cancellation.lines[0].seats[0]
+    cancelled_ticket = cancellation.lines[0].ticket_numbers[0]
     recorder.decide(
-        commands.ChangeAnswers(registration.id, registration.person, registration.box, form_version=1)
+        commands.ChangeAnswers(registration.id, registration.person, registration.payload, form_version=1)
     )
     second_cancellation = replace(second, number=4, cancels=True, about=second.name)
-    lines = (replace(second.lines[0], seats=(cancelled_ticket,)),)
+    lines = (replace(second.lines[0], ticket_numbers=(cancelled_ticket,)),)
     assert "on a new invoice" in violations(
         recorder, first, cancellation, second, second_cancellation, replace(second, number=5, lines=lines)
     )
@@ -94,9 +93,11 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
     recorder = FactRecorder(NEWEST_RULES)
     ada = recorder.register("std", "std", "std")
     recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
-    first, *_ = recorder.decide(commands.Cancel(ada.id, seat=1)).registration.invoices
+    first, *_ = recorder.decide(commands.Cancel(ada.id, ticket_number=1)).registration.invoices
     assert "add up to 300, and it is charged 200" in violations(recorder, first)
-    bob = recorder.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1"), seat=2)).registration
+    bob = recorder.decide(
+        commands.Transfer(ada.id, "bob", dummy_payload("cmd_1"), ticket_number=2)
+    ).registration
     assert not list(check_order_invoices(recorder.facts))
     recorder.decide(commands.Cancel(bob.id))
     assert not list(check_invoices(recorder.facts))

@@ -8,12 +8,11 @@ owning process with its term (a fencing token).
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.ledger import LedgerMonitor, PartitionRecords, Pool, check_partition
 from veltrix.ports.ledger import PartitionHead, Term
 

@@ -7,8 +7,6 @@ another person, and a negative payment is a refund.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.partition import dummy_payload, event_spec
@@ -18,6 +16,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.money import check_cancelled_events
 
 
@@ -29,7 +28,7 @@ def recorder() -> FactRecorder:
 
 def test_valid_transfer_payment_and_refund_have_no_violations(recorder: FactRecorder):
     anna = recorder.register("std", "std")
-    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
+    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.items[1].number))
     recorder.pay(anna, 200)
     recorder.pay(anna, -50)
     assert recorder.violations() == ""
@@ -54,7 +53,7 @@ def test_expiry_of_an_almost_paid_ticket_is_reported(recorder: FactRecorder):
 
 def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(recorder: FactRecorder):
     anna = recorder.register("std", "std")
-    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
+    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.items[1].number))
     del recorder.facts[-1]
     assert "was passed on, and nobody has it" in recorder.violations()
     violations = recorder.violations(lambda fact: replace(fact, registration=anna))
@@ -66,7 +65,7 @@ def test_transferred_ticket_of_a_private_group_must_only_change_its_attendee():
     recorder = FactRecorder(NEWEST_RULES, programme=(ProgrammeItem("19:00", event_spec().title, slots=room),))
     request = commands.Register("anna", dummy_payload("cmd_1"), ("std",) * 2, 1, slots=("vault/1",) * 2)
     anna = recorder.decide(request).registration
-    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_2"), anna.seats[1].number))
+    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_2"), anna.items[1].number))
     assert recorder.violations() == ""
     assert "its giver has it" in recorder.violations(lambda fact: replace(fact, registration=anna))
 

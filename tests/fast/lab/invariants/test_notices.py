@@ -32,8 +32,8 @@ REGISTRATION = Registration(
     arrival=1,
     status=RegistrationStatus.CONFIRMED,
     person="hash",
-    box=EncryptedPayload("key_1", "cmd_1", form_version=1, sealed=b""),
-    seats=(Ticket(number=1, category="std", price_minor=0, currency="EUR"),),
+    payload=EncryptedPayload("key_1", "cmd_1", form_version=1, sealed=b""),
+    items=(Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),),
     decided_ms=0,
     changed_ms=0,
 )
@@ -89,7 +89,7 @@ def test_missing_notice_to_the_previous_holder_is_reported():
     recorder = FactRecorder(NEWEST_RULES)
     ada = recorder.register("std")
     recorder.decide(
-        commands.IssueInvoice(ada.id, prefix="A", language="en", box=dummy_payload("cmd_" + "7" * 32))
+        commands.IssueInvoice(ada.id, prefix="A", language="en", payload=dummy_payload("cmd_" + "7" * 32))
     )
     recorder.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1")))
     recorder.decide(commands.Cancel(ada.id))

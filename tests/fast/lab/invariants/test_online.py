@@ -6,8 +6,6 @@ with the real business rules in memory (`partition`), and then corrupt them. On 
 `kept_minor` is the fee that the organizer may keep.
 """
 
-from dataclasses import replace
-
 import pytest
 from msgspec import UNSET, structs
 
@@ -20,6 +18,7 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Money, MoneySource, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.online import PaymentAtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000
@@ -129,7 +128,7 @@ def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
     )
     partition.submit(refund, paid_registration.event)
     transfer = commands.Transfer(
-        paid_registration.id, "friend", paid_registration.box, paid_registration.seats[0].number
+        paid_registration.id, "friend", paid_registration.payload, paid_registration.items[0].number
     )
     sender, recipient = (
         fact.registration for fact in partition.submit(transfer, paid_registration.event).facts
@@ -141,11 +140,11 @@ def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
 
 def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registration):
     """The transferred ticket's money went to its new holder, so the remaining money must be refunded."""
-    (ticket,) = paid_registration.seats
+    (ticket,) = paid_registration.items
     cancelled_ticket = replace(ticket, active=False, kept_minor=0)
     transferred = replace(ticket, number=ticket.number + 1, active=False, passed_on=True)
     ended = replace(
-        paid_registration, status=RegistrationStatus.CANCELLED, seats=(cancelled_ticket, transferred)
+        paid_registration, status=RegistrationStatus.CANCELLED, items=(cancelled_ticket, transferred)
     )
     assert "for tickets given back, and is kept" in violations(
         ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0)
@@ -157,7 +156,7 @@ def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_reg
 
     If one person made both payments, the refund must be online.
     """
-    (ticket,), (online,) = paid_registration.seats, paid_registration.payment.money
+    (ticket,), (online,) = paid_registration.items, paid_registration.payment.money
     tickets = (ticket, replace(ticket, number=ticket.number + 1, price_minor=500, active=False, kept_minor=0))
     for paid_by_previous_holder in True, UNSET:
         payments = (
@@ -166,7 +165,7 @@ def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_reg
         )
         payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=payments)
         report = violations(
-            replace(paid_registration, seats=tickets, payment=payment),
+            replace(paid_registration, items=tickets, payment=payment),
             PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0),
         )
         assert ("is kept" in report) == (paid_by_previous_holder is UNSET)
@@ -192,8 +191,8 @@ def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
     funds = tuple(
         structs.replace(row, pot=pot) if row.amount_minor == 500 else row for row in ended.account.funds
     )
-    tickets = (replace(ended.seats[0], kept_minor=PRICE_MINOR),)
-    ended = replace(ended, seats=tickets, account=structs.replace(ended.account, funds=funds))
+    tickets = (replace(ended.items[0], kept_minor=PRICE_MINOR),)
+    ended = replace(ended, items=tickets, account=structs.replace(ended.account, funds=funds))
     assert (
         "500 was promised"
         in violations(ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0))

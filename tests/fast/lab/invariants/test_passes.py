@@ -6,8 +6,6 @@ the pass, and one registers for the date. The check reads their facts. `PASSES` 
 rules that introduced passes.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.domain.conference import registration_after
@@ -19,6 +17,7 @@ from veltrix.domain.events.event import PassTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PassVisit
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.passes import check_passes
 
 
@@ -26,7 +25,10 @@ from veltrix.lab.invariants.passes import check_passes
 def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     partition = partition_with_rules(rules)
     spec = event_spec(
-        slug="card", categories=(make_ticket_type("card", card=PassTerms(visits=1, months=60, ticket="std")),)
+        slug="card",
+        ticket_types=(
+            make_ticket_type("card", pass_terms=PassTerms(visits=1, months=60, visit_ticket_type="std")),
+        ),
     )
     pass_event, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
     judgements = [partition.register(pass_event, "card")]
@@ -57,7 +59,7 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     if rules == NEWEST_RULES:  # the used visit goes along with the pass
         judgements.append(
             partition.submit(
-                commands.Transfer(visit_pass.id, "bob", dummy_payload("cmd_1"), visit_pass.seats[0].number),
+                commands.Transfer(visit_pass.id, "bob", dummy_payload("cmd_1"), visit_pass.items[0].number),
                 pass_event,
             )
         )

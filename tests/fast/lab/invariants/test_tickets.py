@@ -8,7 +8,6 @@ are its tickets and add-ons, and `addons=((0, "rust"),)` adds the Rust workshop 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -27,6 +26,7 @@ from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.capacity import check_seats
 
 Change = Callable[[Fact], Fact]
@@ -47,8 +47,10 @@ class EventHistory:
         self.facts += [self._numbered(fact) for fact in judgement.facts]
         return judgement.facts
 
-    def register(self, *categories: str, **options: Any) -> Registration:
-        registration = self.add(self.partition.register(self.event, *categories, **options))[-1].registration
+    def register(self, *ticket_types: str, **options: Any) -> Registration:
+        registration = self.add(self.partition.register(self.event, *ticket_types, **options))[
+            -1
+        ].registration
         assert registration is not None
         return registration
 
@@ -83,14 +85,14 @@ def history() -> EventHistory:
     return EventHistory(
         event_spec(
             pools=(PoolSpec("main", capacity=3), PoolSpec("rust", capacity=1), PoolSpec("cook", capacity=1)),
-            categories=(
+            ticket_types=(
                 make_ticket_type("std", price_minor=100),
                 make_ticket_type("speaker"),
                 make_ticket_type("rust", "rust", addon_to=(), group="morning"),
                 make_ticket_type("cook", "cook", addon_to=(), group="morning"),
             ),
-            access_codes=(AccessCode("code", uses=1, categories=("speaker",)),),
-            codes_by_category=True,
+            access_codes=(AccessCode("code", uses=1, ticket_types=("speaker",)),),
+            codes_by_ticket_type=True,
             payment=PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14)),
             waitlist=Waitlist(size=9),
         )
@@ -106,32 +108,32 @@ def test_valid_history_has_no_violations(history: EventHistory):
     first = history.register("std", addons=((0, "rust"),))
     second = history.register("speaker", access_code="code", addons=((0, "rust"),))
     history.submit(commands.RecordPayment(first.id, first.person, amount_minor=100))
-    history.submit(commands.Transfer(second.id, "cleo", dummy_payload("cmd_1"), second.seats[0].number))
+    history.submit(commands.Transfer(second.id, "cleo", dummy_payload("cmd_1"), second.items[0].number))
     history.submit(commands.Cancel(first.id))
     assert history.violations() == ""
 
 
 def test_addon_of_a_cancelled_ticket_is_reported(history: EventHistory):
     party = history.register("std", "std", addons=((0, "rust"),))
-    history.submit(commands.Cancel(party.id, party.seats[0].number))
-    kept = replace(party.seats[0], active=False), *party.seats[1:]
-    assert "add-on 3 has no ticket" in history.violations(change_registration(seats=kept))
+    history.submit(commands.Cancel(party.id, party.items[0].number))
+    kept = replace(party.items[0], active=False), *party.items[1:]
+    assert "add-on 3 has no ticket" in history.violations(change_registration(items=kept))
 
 
 def test_two_addons_of_one_group_are_reported(history: EventHistory):
-    ticket, rust = history.register("std", addons=((0, "rust"),)).seats
-    both = ticket, rust, replace(rust, number=9, category="cook")
-    assert "ticket 1 has two add-ons of group morning" in history.violations(change_registration(seats=both))
+    ticket, rust = history.register("std", addons=((0, "rust"),)).items
+    both = ticket, rust, replace(rust, number=9, ticket_type="cook")
+    assert "ticket 1 has two add-ons of group morning" in history.violations(change_registration(items=both))
 
 
 def test_missing_or_overused_access_code_is_reported(history: EventHistory):
-    [ticket] = history.register("speaker", access_code="code").seats
+    [ticket] = history.register("speaker", access_code="code").items
     without_code = replace(ticket, code=UNSET)
     assert "in category speaker, without a code for it" in history.violations(
-        change_registration(seats=(without_code,))
+        change_registration(items=(without_code,))
     )
     twice = ticket, replace(ticket, number=2)
-    assert "code code was used 2 times, 1 are allowed" in history.violations(change_registration(seats=twice))
+    assert "code code was used 2 times, 1 are allowed" in history.violations(change_registration(items=twice))
 
 
 def test_ticket_confirmed_before_its_bank_transfer_is_reported(history: EventHistory):
@@ -143,11 +145,11 @@ def test_ticket_confirmed_before_its_bank_transfer_is_reported(history: EventHis
 
 def test_transfer_that_gains_a_seat_is_reported(history: EventHistory):
     giver = history.register("speaker", access_code="code")
-    history.submit(commands.Transfer(giver.id, "cleo", dummy_payload("cmd_1"), giver.seats[0].number))
-    [ticket] = history.facts[-1].fact.registration.seats
+    history.submit(commands.Transfer(giver.id, "cleo", dummy_payload("cmd_1"), giver.items[0].number))
+    [ticket] = history.facts[-1].fact.registration.items
     two_tickets = ticket, replace(ticket, number=9, code=UNSET)
     assert "receives {'main': 2}, and the giver gave {'main': 1}" in history.violations(
-        change_registration(seats=two_tickets)
+        change_registration(items=two_tickets)
     )
 
 
@@ -161,7 +163,7 @@ def test_waitlisting_despite_free_seats_is_reported(history: EventHistory):
 def test_without_payment_terms_a_half_paid_ticket_is_confirmed():
     tickets = (make_ticket_type("std", price_minor=100),)
     event_history = EventHistory(
-        event_spec(pools=(PoolSpec("main", capacity=1),), categories=tickets, waitlist=Waitlist(size=9))
+        event_spec(pools=(PoolSpec("main", capacity=1),), ticket_types=tickets, waitlist=Waitlist(size=9))
     )
     first, second = event_history.register("std"), event_history.register("std")
     event_history.submit(commands.RecordPayment(second.id, second.person, amount_minor=50))

@@ -5,13 +5,13 @@ directory and that an audit of the database passes. `serving` starts a fake serv
 """
 
 import signal
-from dataclasses import replace
 
 import pytest
 
 from tests.support.load.demo import LIMIT_S
 from tests.support.load.fake_server import KEY, Faults, serving
 from veltrix.config import load
+from veltrix.domain.values import replace
 from veltrix.lab import demo
 from veltrix.lab.load import platform
 from veltrix.lab.load.command import execute

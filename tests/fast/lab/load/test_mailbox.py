@@ -35,7 +35,7 @@ from veltrix.lab.load.mailbox import (
 from veltrix.lab.load.progress import NoProgress
 
 EVENT_RULES = EventRules(
-    "evt_1", capacities={"house": 2}, categories={"standard": ("house",)}, exclusive=True
+    "evt_1", capacities={"house": 2}, ticket_types={"standard": ("house",)}, exclusive=True
 )
 
 
@@ -49,7 +49,7 @@ def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, re
         registration=registration,
         status=status,
         arrival=f"0.{offset}",
-        seats=(),
+        items=(),
         refusal=refusal,
     )
     outcome = Outcome.REFUSED if refusal else Outcome.ACCEPTED
@@ -60,7 +60,7 @@ def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, re
         key=f"{email}/{offset}",
         email=email,
         name=name,
-        categories=("standard",),
+        ticket_types=("standard",),
         sent_ns=offset,
         outcome=outcome,
         answer=answer,

@@ -27,9 +27,9 @@ from veltrix.lab.load.plan import DOMAINS, Planner, draw_schedule
 from veltrix.lab.load.report import EXIT_UNUSABLE
 
 LOAD_EVENT = LoadEvent(
-    EventRules("evt_1", capacities={"house": 10}, categories={"standard": ("house",)}, one_per_email=True),
+    EventRules("evt_1", capacities={"house": 10}, ticket_types={"standard": ("house",)}, one_per_email=True),
     "Party",
-    seats_per_registration=3,
+    tickets_per_registration=3,
 )
 
 
@@ -48,7 +48,7 @@ def test_default_mix_has_every_request_kind_and_only_example_addresses():
     scripts = plan_scripts()
     requests = [request for script in scripts for request in script.requests()]
     assert {request.kind for request in requests} == set(Kind)
-    assert {len(request.categories) for request in requests} == {1, 2, 3}
+    assert {len(request.ticket_types) for request in requests} == {1, 2, 3}
     assert {request.email.partition("@")[2] for request in requests} == set(DOMAINS)
     assert len({script.steps[0].email for script in scripts}) == len(scripts)
     assert all(request.email.isascii() for request in requests)
@@ -57,7 +57,7 @@ def test_default_mix_has_every_request_kind_and_only_example_addresses():
 def test_singles_mix_sends_one_single_ticket_request_per_person():
     scripts = plan_scripts(mix=SINGLES_ONLY)
     assert all(list(script.requests()) == script.steps[:1] for script in scripts)
-    assert {len(script.steps[0].categories) for script in scripts} == {1}
+    assert {len(script.steps[0].ticket_types) for script in scripts} == {1}
 
 
 @pytest.mark.parametrize("gaps", list(Gaps))

@@ -5,7 +5,6 @@ An invoice check is a stored background task that looks whether an order needs a
 created in an in-memory partition, which applies the business rules without any services.
 """
 
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -15,6 +14,7 @@ from tests.support.domain.refunds import paid_conference, record_online_payment
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import InvoiceWish, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.lab.simulator.shop import Shop
 from veltrix.ports.documents import Document
 
@@ -40,7 +40,7 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     partition = partition_with_rules()
     # `together` defers the invoice until the whole booking is confirmed.
     invoice_request = (
-        {"invoice": InvoiceWish(prefix="A-", language="en", box=dummy_payload("cmd_wish"), together=True)}
+        {"invoice": InvoiceWish(prefix="A-", language="en", payload=dummy_payload("cmd_wish"), together=True)}
         if invoice_requested
         else {}
     )

@@ -7,13 +7,12 @@ code.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.preflight.patroni import patroni_of
 from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.etcd.inspection import Inspection, Member, Server
+from veltrix.domain.values import replace
 from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 
 

@@ -6,12 +6,11 @@ standby. "ledger" names the main database, and `clock_error_s` is the uncertaint
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.preflight.postgres import STANDBY, VALID_PRIMARY, postgres_findings
 from tests.support.preflight.valid_config import codes
+from veltrix.domain.values import replace
 from veltrix.ops.preflight.postgres import judge_postgres
 
 

@@ -53,7 +53,7 @@ async def test_a_quantity_that_would_limit_nothing_is_refused(quantity):
 async def test_a_late_quantity_limits_the_sale_and_survives_changes_of_the_seats():
     async with organizer_of(pools=[{"key": "main", "capacity": 9}]) as organizer:
         platform, event = organizer.platform, organizer.event
-        await platform.register(event, order_body(category="vip"))
+        await platform.register(event, order_body(ticket_type="vip"))
         (await organizer.post("/tickets", {"t0.key": "std", "t0.seats": "2"})).raise_for_status()
         for seats in ("1", "20"):
             (await organizer.post("/tickets", {"p0.key": "main", "p0.seats": seats})).raise_for_status()
@@ -65,7 +65,7 @@ async def test_a_late_quantity_limits_the_sale_and_survives_changes_of_the_seats
 @pytest.mark.parametrize(("ordered", "text"), [("vip", "Saved."), ("std", "had no limit when")])
 async def test_an_order_overtakes_a_late_quantity(ordered, text, monkeypatch):
     async with organizer_of() as organizer:
-        find_unordered, orders = EventOperations._unordered_types, [order_body(category=ordered)]
+        find_unordered, orders = EventOperations._unordered_types, [order_body(ticket_type=ordered)]
 
         async def find_and_order(*arguments):
             found = await find_unordered(*arguments)
@@ -140,8 +140,8 @@ async def test_a_reminder_for_nobody_says_so():
 @pytest.mark.extended
 @pytest.mark.parametrize("corrected", ["attendee", "event", "ticket type"])
 async def test_issuing_an_invoice_again_takes_a_correction_or_says_that_there_is_none(corrected):
-    categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    async with organizer_of(payment={"at_door": True}, categories=categories) as organizer:
+    ticket_types = [EVENT["categories"][0] | {"tax_percent": 19}]
+    async with organizer_of(payment={"at_door": True}, categories=ticket_types) as organizer:
         api, event = organizer.platform.organizer, organizer.event
         await api.put("/v1/invoice-details", json=SELLER)
         order, _ = await register_buyer(organizer.platform, event)
@@ -190,9 +190,9 @@ async def test_printouts_include_unpaid_people_where_they_are_expected():
 
 @pytest.mark.extended
 async def test_a_filtered_list_leaves_out_the_other_people_of_an_order():
-    categories = [{"key": "std"}, {"key": "vip"}, {"key": "dinner", "pools": [], "addon_to": []}]
+    ticket_types = [{"key": "std"}, {"key": "vip"}, {"key": "dinner", "pools": [], "addon_to": []}]
     questions = [{"key": "meal", "label": "Meal", "kind": "text", "scope": "seat"}]
-    async with organizer_of(categories=categories, form={"questions": questions}) as organizer:
+    async with organizer_of(categories=ticket_types, form={"questions": questions}) as organizer:
         seats = [
             {"category": "std", "attendee": {"name": "Gina"}, "answers": {"meal": "Fish"}},
             {"category": "vip", "attendee": {"name": "Olaf"}, "addons": ["dinner"]},

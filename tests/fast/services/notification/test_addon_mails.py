@@ -21,13 +21,13 @@ def test_unpaid_addon_mail_calls_the_ticket_valid_only_if_it_is_confirmed(kind, 
     """
     addon = Ticket(
         number=2,
-        category="std",
+        ticket_type="std",
         price_minor=4000,
         currency="EUR",
         addon=AddOn(ticket=1, arrival=1, status=AddOnStatus.HELD),
     )
     order = registration(
-        status, seats=(Ticket(number=1, category="std", price_minor=9000, currency="EUR"), addon)
+        status, items=(Ticket(number=1, ticket_type="std", price_minor=9000, currency="EUR"), addon)
     )
-    mail = render_notice(notice_data(kind, about=order, fact=FactKind[kind.name], seat=2))
+    mail = render_notice(notice_data(kind, about=order, fact=FactKind[kind.name], ticket_number=2))
     assert ("Your ticket stays valid" in mail.visible_text) == (status is RegistrationStatus.CONFIRMED)

@@ -11,7 +11,6 @@ from __future__ import annotations
 import email
 import email.policy
 import re
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import icalendar
@@ -50,6 +49,7 @@ from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.returns import ReturnedBy
 from veltrix.domain.statement import statement_of
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.public_facts import is_public
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.pages.site.common.payment_view import describe_cancellation, preview_cancellation
@@ -79,7 +79,7 @@ async def create_course(offsets=(10, 17, 24, 31), **changes):
         TicketType("cheap", text("Reduced"), ("all",), price_minor=6_000),
     )
     spec = event_spec(
-        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=ticket_types, **changes
+        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), ticket_types=ticket_types, **changes
     )
     days = [Day(f"day-{number}", *evening_times(offset)) for number, offset in enumerate(offsets, 1)]
     return harness, await harness.event(spec.with_days(days))
@@ -240,7 +240,7 @@ async def refund_day(harness, event, key, *registrations):
     await harness.submit(CancelDay(key, refund=True), event)
     for registration in registrations:
         await harness.submit(RefundDay(registration.id, key), event, actor=Actor.SYSTEM)
-    return [latest_version(harness, registration).seats[0].price_minor for registration in registrations]
+    return [latest_version(harness, registration).items[0].price_minor for registration in registrations]
 
 
 async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
@@ -270,12 +270,12 @@ async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(a
     await refund_day(harness, event, "day-2", ada)
     view = await harness.view(event)
     preview = preview_cancellation(
-        view, latest_version(harness, bo), bo.seats[0], harness.clock.ms, ReturnedBy.CONTACT, {}
+        view, latest_version(harness, bo), bo.items[0], harness.clock.ms, ReturnedBy.CONTACT, {}
     )
     assert preview.fee_minor == 3_750  # half of the €75 that remain after the day's refund
     sums = []
     for registration in ada, bo:
-        await harness.submit(Cancel(registration.id, registration.seats[0].number), event, actor=actor)
+        await harness.submit(Cancel(registration.id, registration.items[0].number), event, actor=actor)
         await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
         statement = statement_of(view, latest_version(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
@@ -288,7 +288,7 @@ async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(
     ada = await register_and_pay(harness, event, tickets=2)
     await new_mails(harness)
     await harness.submit(CancelDay("day-2", refund=True), event)
-    await harness.submit(Cancel(ada.id, None if cancels_all else ada.seats[0].number), event)
+    await harness.submit(Cancel(ada.id, None if cancels_all else ada.items[0].number), event)
     await harness.submit(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
     (_, _, about_day, _), _ = await new_mails(harness)
     assert "To be refunded: €50" in about_day
@@ -309,10 +309,10 @@ async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_sam
     sums = []
     for registration in ada, bo:
         for ticket_type in new_ticket_types:
-            move = Move(registration.id, registration.seats[0].number, ticket_type)
+            move = Move(registration.id, registration.items[0].number, ticket_type)
             await harness.submit(move, event, actor=Actor.REGISTRANT)
         await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-        assert latest_version(harness, registration).seats[0].category == new_ticket_types[-1]
+        assert latest_version(harness, registration).items[0].ticket_type == new_ticket_types[-1]
         statement = statement_of(view, latest_version(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
@@ -354,8 +354,8 @@ async def test_day_refund_still_applies_after_changing_ticket_type():
     ada = await harness.register(event)
     await refund_day(harness, event, "day-2", ada)
     for ticket_type in "free", "std":
-        await harness.submit(Move(ada.id, ada.seats[0].number, ticket_type), event)
-    assert latest_version(harness, ada).seats[0].price_minor == 7_500
+        await harness.submit(Move(ada.id, ada.items[0].number, ticket_type), event)
+    assert latest_version(harness, ada).items[0].price_minor == 7_500
 
 
 async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee():
@@ -383,7 +383,7 @@ async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_lat
     view = await harness.view(event)
     now_ms = harness.clock.ms
     preview = preview_cancellation(
-        view, latest_version(harness, ada), ada.seats[0], now_ms, ReturnedBy.CONTACT, {}
+        view, latest_version(harness, ada), ada.items[0], now_ms, ReturnedBy.CONTACT, {}
     )
     description = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
     assert "no further refund" in description and "€25" in description
@@ -474,13 +474,13 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
             minutes=30,
             count=3,
             capacity=1,
-            categories=("shift",),
+            ticket_types=("shift",),
             place=text("Tent"),
             day="day-2",
             **slot_options,
         )
         item = ProgrammeItem(time, text("Bar"), slots=shifts)
-        changed = replace(spec, categories=spec.categories + ticket_types, programme=(item,))
+        changed = replace(spec, ticket_types=spec.ticket_types + ticket_types, programme=(item,))
         await harness.submit(
             ChangeEvent(changed, (await harness.ledger.event(event)).event.version), event, actor=Actor.SYSTEM
         )
@@ -489,17 +489,17 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
     ada = await harness.register(event, "Ada", "crew")
     await harness.register(event, "Bo", "crew")
     await new_mails(harness)
-    await harness.submit(ChooseAddOn(ada.id, seat=1, category="shift", slot="bar/1"), event)
+    await harness.submit(ChooseAddOn(ada.id, ticket_number=1, ticket_type="shift", slot="bar/1"), event)
     ((_, _, body, (booked,)),) = await new_mails(harness)
     assert "18:00 to 18:30, Tent)" in body
-    await harness.submit(Move(ada.id, seat=3, category="shift", slot="bar/2"), event)
+    await harness.submit(Move(ada.id, ticket_number=3, ticket_type="shift", slot="bar/2"), event)
     ((*_, (swapped,)),) = await new_mails(harness)
     await set_programme("18:10")
     ((name, subject, _, (moved,)),) = await new_mails(harness)
     assert (name, subject.partition(":")[0]) == ("Ada", "New time or place")
     assert await run_reminders_until(harness, event, until_day=17) == [(16, 17)]
     await set_programme("18:10", closed=(2,))
-    await harness.submit(Cancel(ada.id, seat=3), event, actor=Actor.SYSTEM)
+    await harness.submit(Cancel(ada.id, ticket_number=3), event, actor=Actor.SYSTEM)
     ((_, _, body, (ended,)),) = await new_mails(harness)
     assert "has cancelled this time slot. Please choose another time" in body
     assert [(entry["uid"], entry.start.minute, entry["status"]) for entry in (swapped, moved, ended)] == [
@@ -513,26 +513,26 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
     """Bo's slots belong to different tickets, so they do not count as overlapping."""
     harness, event = await create_course((10, 17))
     spec = (await harness.view(event)).spec
-    ticket_types = (*spec.categories, TicketType("talk", text("Talk"), ("all",), addon_to=()))
+    ticket_types = (*spec.ticket_types, TicketType("talk", text("Talk"), ("all",), addon_to=()))
 
     async def set_programme(**times):
         items = tuple(
             ProgrammeItem(
                 time,
                 text(key.title()),
-                slots=SlotRow(key, minutes=10, count=1, capacity=2, categories=("talk",), day="day-1"),
+                slots=SlotRow(key, minutes=10, count=1, capacity=2, ticket_types=("talk",), day="day-1"),
             )
             for key, time in times.items()
         )
-        changed = replace(spec, categories=ticket_types, programme=items)
+        changed = replace(spec, ticket_types=ticket_types, programme=items)
         await harness.submit(ChangeEvent(changed, (await harness.view(event)).version), event)
 
     await set_programme(art="18:00", maths="18:30")
     for name, maths_ticket_index in ("Ada", 0), ("Bo", 1):
         order = await harness.register(event, name, "free", "free")
-        await harness.submit(ChooseAddOn(order.id, order.seats[0].number, "talk", "art/1"), event)
+        await harness.submit(ChooseAddOn(order.id, order.items[0].number, "talk", "art/1"), event)
         await harness.submit(
-            ChooseAddOn(order.id, order.seats[maths_ticket_index].number, "talk", "maths/1"), event
+            ChooseAddOn(order.id, order.items[maths_ticket_index].number, "talk", "maths/1"), event
         )
     await new_mails(harness)
     await set_programme(art="18:25", maths="18:30")
@@ -548,7 +548,7 @@ async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), valid_days=("day-2",))
-    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,))
+    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", capacity=9),), ticket_types=(ticket,))
     event = await harness.event(
         spec.with_days([Day("day-1", *evening_times(10)), Day("day-2", *evening_times(11))])
     )
@@ -565,7 +565,7 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), price_minor=3_000, valid_days=("day-2",))
     spec = event_spec(
-        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,), payment=PAY_BY_TRANSFER
+        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), ticket_types=(ticket,), payment=PAY_BY_TRANSFER
     )
     event = await harness.event(
         spec.with_days([Day("day-1", *evening_times(10)), Day("day-2", *evening_times(11))])
@@ -585,7 +585,7 @@ async def test_expired_waitlist_order_gets_one_mail_that_names_only_its_own_day(
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
     spec = event_spec(
-        time_zone="UTC", pools=(PoolSpec("all", capacity=1),), categories=tickets, waitlist=Waitlist(size=5)
+        time_zone="UTC", pools=(PoolSpec("all", capacity=1),), ticket_types=tickets, waitlist=Waitlist(size=5)
     )
     event = await harness.event(
         spec.with_days(Day(f"day-{week}", *evening_times(7 * week)) for week in (1, 2, 3))

@@ -198,7 +198,7 @@ async def test_notice_to_an_erased_person_is_suppressed(harness):
     await harness.publish()
     process = harness.new_process()
     await process.plan()
-    await harness.vault.destroy([ada.box.key_id])
+    await harness.vault.destroy([ada.payload.key_id])
     await process.dispatch()
     assert await notice_status(harness, ada) is NoticeStatus.SUPPRESSED
     assert harness.mails() == []
@@ -228,7 +228,7 @@ async def test_undecryptable_payload_fails_only_its_own_notice(harness):
     await harness.publish()
     process = harness.new_process()
     await process.plan()
-    bad.box.sealed = b"\x01" + b"garbage" * 9
+    bad.payload.sealed = b"\x01" + b"garbage" * 9
     await process.dispatch()
     assert await notice_status(harness, ada) is await notice_status(harness, bob) is NoticeStatus.ACCEPTED
     _, status, _, detail = await harness.only_notice(bad)
@@ -271,7 +271,7 @@ async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledg
     for number in range(70):
         registration = await harness.register(event, f"P{number}")
         if number % 3 == 0:
-            await harness.submit(Move(registration.id, registration.seats[0].number, "stu"), event)
+            await harness.submit(Move(registration.id, registration.items[0].number, "stu"), event)
     await harness.publish()
     planner = harness.new_process()
     await planner.plan()

@@ -5,8 +5,6 @@ one result.
 commitment, is published in advance. With `beacon=True`, a public random value is mixed in.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.notification.harness import (
@@ -45,6 +43,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import Entry, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import AddressHashes, Person
 from veltrix.ports.notification.settings import Reason, Suppression
 

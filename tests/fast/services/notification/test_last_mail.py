@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -15,6 +14,7 @@ from veltrix.domain.commands import Cancel, CancelEvent, ChangeEvent
 from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.mail.budget import UNLIMITED, MailBudget
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import OPEN
 

@@ -58,7 +58,7 @@ async def test_full_mailbox_or_policy_rejection_does_not_suppress_later_notices(
         await process.run()
         await run_retries(harness, process, days=8)  # a lone rejected mail is retried for days
         server.answers.clear()
-        await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+        await harness.submit(Move(ada.id, ticket_number=1, ticket_type="stu"), event)
         await harness.publish()
         await process.plan()
         await run_retries(harness, process)

@@ -11,7 +11,6 @@ visits.
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from datetime import UTC, datetime
 from urllib.parse import unquote
 
@@ -47,6 +46,7 @@ from veltrix.domain.events.event import (
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind, spec_of
 from veltrix.domain.orders.registration import PassVisit, Payment, PaymentMethod, RegistrationStatus, Ticket
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import AddressHashes, DateBefore, Person
 from veltrix.formats.formatting.qr_codes import ticket_qr_code
 from veltrix.ports.branding import NO_BRANDING, Branding
@@ -59,9 +59,9 @@ pytestmark = pytest.mark.extended
 
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
-ORDER_WITH_GUEST = registration(seats=(SAMPLE_TICKETS[0], GUEST_TICKET))
+ORDER_WITH_GUEST = registration(items=(SAMPLE_TICKETS[0], GUEST_TICKET))
 ORDER_LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, holder=1)}"
-TICKET_CODES = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SAMPLE_TICKETS]
+TICKET_CODES = [SIGNER.ticket_code(EVENT, ticket.number, ticket.holder) for ticket in SAMPLE_TICKETS]
 
 
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
@@ -403,10 +403,10 @@ def test_cancelled_pass_sale_has_no_date_in_the_subject():
         text("Ten visits"),
         ("main",),
         price_minor=9000,
-        card=PassTerms(visits=10, months=12, ticket="std"),
+        pass_terms=PassTerms(visits=10, months=12, visit_ticket_type="std"),
     )
-    mail_event = event(series=SeriesMembership("srs_1"), categories=(pass_type,))
-    order = registration(seats=(Ticket(number=1, category="ten", price_minor=9000, currency="EUR"),))
+    mail_event = event(series=SeriesMembership("srs_1"), ticket_types=(pass_type,))
+    order = registration(items=(Ticket(number=1, ticket_type="ten", price_minor=9000, currency="EUR"),))
     parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
     assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
 
@@ -453,23 +453,23 @@ def test_existing_hold_can_be_confirmed_after_the_event_disables_holds():
 
 
 def test_free_tickets_show_no_price_or_total():
-    mail_event = event(categories=(TicketType("std", text("Standard"), ("main",)),))
+    mail_event = event(ticket_types=(TicketType("std", text("Standard"), ("main",)),))
     tickets = (
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
-        Ticket(number=2, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
+        Ticket(number=2, ticket_type="std", price_minor=0, currency="EUR"),
     )
     parsed = render_notice(
-        notice_data(NoticeKind.CONFIRMED, about=registration(seats=tickets), of=mail_event)
+        notice_data(NoticeKind.CONFIRMED, about=registration(items=tickets), of=mail_event)
     )
     assert "€" not in parsed.text
     assert "Total" not in parsed.text
 
 
 def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
-    order = registration(seats=(SAMPLE_TICKETS[0], GUEST_TICKET))
+    order = registration(items=(SAMPLE_TICKETS[0], GUEST_TICKET))
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person, order))
-    guest_code = SIGNER.ticket(EVENT, 18, holder=2)
+    guest_code = SIGNER.ticket_code(EVENT, 18, holder=2)
     for body in (parsed.text, parsed.visible_text):
         assert "passed on" in body
         assert guest_code not in body
@@ -480,7 +480,7 @@ def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
 
 def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
     parsed = render_notice(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
-    assert SIGNER.ticket(EVENT, 18, holder=2) in parsed.text
+    assert SIGNER.ticket_code(EVENT, 18, holder=2) in parsed.text
     assert "Standard" not in parsed.text
     assert "€" not in parsed.text + parsed.visible_text
     assert parsed.calendar is not None
@@ -490,10 +490,10 @@ def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
 def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
     tickets = (SAMPLE_TICKETS[0], replace(SAMPLE_TICKETS[1], active=False))
     data = notice_data(
-        NoticeKind.SEAT_CANCELLED,
-        about=registration(seats=tickets),
-        fact=FactKind.REGISTRATION_SEAT_CANCELLED,
-        seat=18,
+        NoticeKind.TICKET_CANCELLED,
+        about=registration(items=tickets),
+        fact=FactKind.REGISTRATION_TICKET_CANCELLED,
+        ticket_number=18,
     )
     parsed = render_notice(data)
     assert "- Student, €19.50 (cancelled)" in parsed.text
@@ -502,7 +502,7 @@ def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
 
 
 def test_ticket_with_a_changed_type_is_marked():
-    data = notice_data(NoticeKind.MOVED, fact=FactKind.REGISTRATION_MOVED, seat=17)
+    data = notice_data(NoticeKind.MOVED, fact=FactKind.REGISTRATION_MOVED, ticket_number=17)
     assert "- Standard, €49 (changed)" in render_notice(data).text
 
 

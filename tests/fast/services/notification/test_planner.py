@@ -73,12 +73,12 @@ async def harness(request, tmp_path):
 async def test_each_registration_change_except_check_in_gets_one_notice(harness):
     event = await harness.event()
     ada = await harness.register(event, "Ada", "std", "std")
-    await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+    await harness.submit(Move(ada.id, ticket_number=1, ticket_type="stu"), event)
     payload = await harness.encrypt_person(event, Person("A", "ada@example.org"))
     await harness.submit(ChangeAnswers(ada.id, ADA, payload, form_version=1), event)
-    await harness.submit(Cancel(ada.id, seat=2), event)
-    await harness.submit(CheckIn(seat=1, holder=1, scan_id="scan-1"), event)
-    await harness.submit(CheckIn(seat=1, holder=1, scan_id="scan-2", undo=True), event)
+    await harness.submit(Cancel(ada.id, ticket_number=2), event)
+    await harness.submit(CheckIn(ticket_number=1, holder=1, scan_id="scan-1"), event)
+    await harness.submit(CheckIn(ticket_number=1, holder=1, scan_id="scan-2", undo=True), event)
     await harness.transfer(ada, "Bob")
     await harness.submit(Cancel(ada.id), event)
     await harness.publish()
@@ -126,11 +126,11 @@ async def test_hold_and_waitlist_changes_get_notices(harness):
 async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness):
     event = await harness.event(event_spec(holds=HOLDS))
     ada = await harness.register(event, "Ada", "std", "std")
-    await harness.transfer(ada, "Bob", seat=2)
+    await harness.transfer(ada, "Bob", ticket_number=2)
     await harness.submit(ConfirmHold(ada.id), event)
     await harness.publish()
     await harness.new_process().plan()
-    await harness.submit(Cancel(ada.id, seat=2), event)
+    await harness.submit(Cancel(ada.id, ticket_number=2), event)
     await harness.publish()
     await harness.new_process().plan()
     assert await harness.kinds_and_recipients(ada) == [
@@ -147,8 +147,8 @@ async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness):
 async def test_second_transfer_notifies_the_intermediate_holder(harness):
     event = await harness.event()
     ada = await harness.register(event, "Ada", "std", "std")
-    await harness.transfer(ada, "Bob", seat=2)
-    await harness.transfer(ada, "Eve", seat=2)
+    await harness.transfer(ada, "Bob", ticket_number=2)
+    await harness.transfer(ada, "Eve", ticket_number=2)
     await harness.publish()
     await harness.new_process().plan()
     assert (await harness.kinds_and_recipients(ada))[3:] == [
@@ -163,7 +163,7 @@ async def test_event_cancellation_notifies_only_active_registrations(harness):
     ada = await harness.register(event, "Ada", "std")
     cancelled = await harness.register(event, "Gone", "std")
     waiting = await harness.register(event, "Eve", "std")
-    await harness.transfer(ada, "Bob", seat=1)
+    await harness.transfer(ada, "Bob", ticket_number=1)
     await harness.submit(Cancel(cancelled.id), event)
     await harness.submit(CancelEvent(), event)
     await harness.publish()
@@ -181,10 +181,10 @@ async def test_event_cancellation_notifies_only_active_registrations(harness):
 async def test_time_change_notifies_existing_registrations_but_a_limit_change_does_not(harness):
     event = await harness.event()
     ada = await harness.register(event, "Ada")
-    await harness.submit(ChangeEvent(event_spec(seats_per_registration=3), if_version=2), event)
+    await harness.submit(ChangeEvent(event_spec(tickets_per_registration=3), if_version=2), event)
     harness.clock.ms += 1
     await harness.submit(
-        ChangeEvent(event_spec(seats_per_registration=3, starts_local="2027-10-01T09:00"), if_version=3),
+        ChangeEvent(event_spec(tickets_per_registration=3, starts_local="2027-10-01T09:00"), if_version=3),
         event,
     )
     harness.clock.ms += 1
@@ -225,7 +225,7 @@ async def test_erasure_suppresses_pending_notices_but_not_later_registrations(ha
     await harness.publish()
     await process.run()
     assert len(harness.mails()) == 2
-    await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+    await harness.submit(Move(ada.id, ticket_number=1, ticket_type="stu"), event)
     await harness.submit(ErasePerson(ADA), event)
     second_registration = await harness.register(event, "Ada")
     await harness.publish()
@@ -251,14 +251,16 @@ async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_on
     await process.run()
     [confirmed] = harness.mails()
     assert b"Gina" in confirmed.content
-    await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+    await harness.submit(Move(ada.id, ticket_number=1, ticket_type="stu"), event)
     await harness.publish()
     await process.plan()
     remaining_payload = await harness.encrypt_person(event, Person("Ada", address_of("Ada")))
     await harness.submit(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
-    await harness.submit(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
+    await harness.submit(
+        AttributeKey(person_of("Gina"), ada.payload.key_id, ada.id), event, actor=Actor.SYSTEM
+    )
     await harness.submit(ErasePerson(person_of("Gina")), event)
-    await harness.vault.destroy([ada.box.key_id])
+    await harness.vault.destroy([ada.payload.key_id])
     await harness.publish()
     await process.plan()
     assert harness.mails() == []
@@ -294,10 +296,12 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(harness, i
     await process.plan()
     await harness.submit(RemoveAttendee(ada.id, ADA, new_payloads["Ada"]), event, actor=Actor.SYSTEM)
     await harness.submit(
-        RemoveAttendee(ada.id, person_of("Gina"), new_payloads["Gina"], seat=2), event, actor=Actor.SYSTEM
+        RemoveAttendee(ada.id, person_of("Gina"), new_payloads["Gina"], ticket_number=2),
+        event,
+        actor=Actor.SYSTEM,
     )
     if is_transferred:
-        await harness.transfer(ada, "Bob", seat=2)
+        await harness.transfer(ada, "Bob", ticket_number=2)
     await harness.vault.destroy([payload.key_id for payload in old_payloads.values()])
     await process.dispatch()
     mails = {mail.recipient: mail.content for mail in harness.mails()}
@@ -363,9 +367,9 @@ async def test_notices_do_not_depend_on_how_far_reads_lag_behind_the_feed(harnes
     states = [deepcopy(ledger._tables)]
     ada = await harness.register(event, "Ada")
     states.append(deepcopy(ledger._tables))
-    await harness.transfer(ada, "Bob", ada.seats[0].number)
+    await harness.transfer(ada, "Bob", ada.items[0].number)
     states.append(deepcopy(ledger._tables))
-    await harness.submit(RecordPayment(ada.id, ADA, ada.seats[0].price_minor), event)
+    await harness.submit(RecordPayment(ada.id, ADA, ada.items[0].price_minor), event)
     await harness.publish()
     states.append(ledger._tables)
 
@@ -474,7 +478,7 @@ async def deliver_at_random(data: st.DataObject) -> None:
             await harness.transfer(registration, f"Q{number}")
         elif follow_up == "seat" and harness.facts[-1].fact.registration is not None:
             await harness.transfer(
-                registration, f"Q{number}", harness.facts[-1].fact.registration.seats[0].number
+                registration, f"Q{number}", harness.facts[-1].fact.registration.items[0].number
             )
         await harness.ledger.relayed(0, TERM, data.draw(st.integers(0, harness.facts[-1].seq)))
         for hint in random_batches(harness.facts, data):

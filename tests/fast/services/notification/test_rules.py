@@ -7,8 +7,6 @@ id, which is None if the fact does not contain it. A fan-out notifies everybody 
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.notification.harness import event_spec
@@ -26,6 +24,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
+from veltrix.domain.values import replace
 
 EVENT = "evt_" + "0" * 32
 CONTACT = ("key_contact", "contact")
@@ -37,7 +36,7 @@ def empty_payload(key_id: str) -> EncryptedPayload:
     return EncryptedPayload(key_id, "cmd_" + "1" * 32, form_version=1, sealed=b"")
 
 
-def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *seats: Ticket) -> Registration:
+def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *tickets: Ticket) -> Registration:
     """Return a registration with these tickets, by default a single one."""
     return Registration(
         "reg_" + "a" * 32,
@@ -45,8 +44,8 @@ def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *sea
         arrival=7,
         status=status,
         person="contact",
-        box=empty_payload("key_contact"),
-        seats=seats or (Ticket(number=1, category="std", price_minor=0, currency="EUR"),),
+        payload=empty_payload("key_contact"),
+        items=tickets or (Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),),
         decided_ms=0,
         changed_ms=0,
     )
@@ -75,7 +74,7 @@ NOTICE_KIND_BY_FACT = {
     FactKind.REGISTRATION_DECLINED: "declined",
     FactKind.REGISTRATION_PROMOTED: "promoted",
     FactKind.REGISTRATION_CANCELLED: "cancelled",
-    FactKind.REGISTRATION_SEAT_CANCELLED: "seat_cancelled",
+    FactKind.REGISTRATION_TICKET_CANCELLED: "seat_cancelled",
     FactKind.REGISTRATION_EXPIRED: "expired",
     FactKind.REGISTRATION_RELEASED: "released",
     FactKind.REGISTRATION_HOLD_EXTENDED: "hold_extended",
@@ -102,7 +101,7 @@ def test_promotion_to_a_hold_has_its_own_notice_kind():
 
 
 def test_transfer_notifies_the_new_and_the_former_holder():
-    before = replace(registration(), person="former", box=empty_payload("key_former"))
+    before = replace(registration(), person="former", payload=empty_payload("key_former"))
     source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, registration(), previous=before, person="contact")
     assert notices_for(source_fact) == [("received", *CONTACT), ("handed_over", "key_former", "former")]
 
@@ -110,14 +109,14 @@ def test_transfer_notifies_the_new_and_the_former_holder():
 def test_transfer_to_oneself_gives_one_notice():
     source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
-        replace(registration(), box=empty_payload("key_new")),
+        replace(registration(), payload=empty_payload("key_new")),
         previous=registration(),
     )
     assert notices_for(source_fact) == [("received", "key_new", "contact")]
 
 
 TRANSFERRED_TICKET = Ticket(
-    number=2, category="std", price_minor=0, currency="EUR", holder=2, box=empty_payload("key_guest")
+    number=2, ticket_type="std", price_minor=0, currency="EUR", holder=2, payload=empty_payload("key_guest")
 )
 
 
@@ -126,10 +125,10 @@ def test_ticket_transfer_notifies_guest_and_contact():
         FactKind.REGISTRATION_TRANSFERRED,
         registration(
             RegistrationStatus.CONFIRMED,
-            Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+            Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
             TRANSFERRED_TICKET,
         ),
-        seat=2,
+        ticket_number=2,
         person="guest",
     )
     assert notices_for(source_fact) == [("ticket", "key_guest", "guest"), ("seat_handed_over", *CONTACT)]
@@ -138,14 +137,16 @@ def test_ticket_transfer_notifies_guest_and_contact():
 def test_second_ticket_transfer_also_notifies_the_former_guest():
     before = registration(
         RegistrationStatus.CONFIRMED,
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
         TRANSFERRED_TICKET,
     )
     after = replace(
         before,
-        seats=(before.seats[0], replace(TRANSFERRED_TICKET, holder=3, box=empty_payload("key_second"))),
+        items=(before.items[0], replace(TRANSFERRED_TICKET, holder=3, payload=empty_payload("key_second"))),
     )
-    source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=2, person="second", previous=before)
+    source_fact = fact(
+        FactKind.REGISTRATION_TRANSFERRED, after, ticket_number=2, person="second", previous=before
+    )
     assert notices_for(source_fact) == [
         ("ticket", "key_second", "second"),
         ("seat_handed_over", *CONTACT),
@@ -154,40 +155,47 @@ def test_second_ticket_transfer_also_notifies_the_former_guest():
 
 
 @pytest.mark.parametrize(
-    ("kind", "seat", "expected_kind"),
+    ("kind", "ticket_number", "expected_kind"),
     [
         (FactKind.REGISTRATION_CONFIRMED, None, "ticket"),
         (FactKind.REGISTRATION_PROMOTED, None, "ticket"),
         (FactKind.REGISTRATION_MOVED, 2, "ticket"),
         (FactKind.REGISTRATION_MOVED, 1, None),
         (FactKind.REGISTRATION_CANCELLED, None, "ticket_withdrawn"),
-        (FactKind.REGISTRATION_SEAT_CANCELLED, 2, "ticket_withdrawn"),
-        (FactKind.REGISTRATION_SEAT_CANCELLED, 1, None),
+        (FactKind.REGISTRATION_TICKET_CANCELLED, 2, "ticket_withdrawn"),
+        (FactKind.REGISTRATION_TICKET_CANCELLED, 1, None),
         (FactKind.REGISTRATION_EXPIRED, None, "ticket_withdrawn"),
         (FactKind.REGISTRATION_HOLD_EXTENDED, None, None),
         (FactKind.REGISTRATION_CHANGED, None, None),
     ],
 )
-def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind, seat, expected_kind):
+def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(
+    kind, ticket_number, expected_kind
+):
     order = registration(
         RegistrationStatus.CONFIRMED,
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
         TRANSFERRED_TICKET,
     )
     guest_notices = [
         (notice_kind, key_id, recipient)
-        for notice_kind, key_id, recipient in notices_for(fact(kind, order, seat=seat))
+        for notice_kind, key_id, recipient in notices_for(fact(kind, order, ticket_number=ticket_number))
         if key_id != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
 
 GUEST_TICKET = Ticket(
-    number=2, category="std", price_minor=0, currency="EUR", box=empty_payload("key_guest"), person="guest"
+    number=2,
+    ticket_type="std",
+    price_minor=0,
+    currency="EUR",
+    payload=empty_payload("key_guest"),
+    person="guest",
 )
 GUEST_ADDON = Ticket(
     number=3,
-    category="workshop",
+    ticket_type="workshop",
     price_minor=0,
     currency="EUR",
     addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.GIVEN),
@@ -195,14 +203,14 @@ GUEST_ADDON = Ticket(
 
 
 @pytest.mark.parametrize(
-    ("kind", "seat", "expected_kind"),
+    ("kind", "ticket_number", "expected_kind"),
     [
         (FactKind.REGISTRATION_CONFIRMED, None, "ticket"),
         (FactKind.REGISTRATION_WAITLISTED, None, "ticket"),
         (FactKind.REGISTRATION_CANCELLED, None, "ticket_withdrawn"),
-        (FactKind.REGISTRATION_SEAT_CANCELLED, 1, None),
-        (FactKind.REGISTRATION_SEAT_CANCELLED, 2, "ticket_withdrawn"),
-        (FactKind.REGISTRATION_SEAT_CANCELLED, 3, "seat_cancelled"),
+        (FactKind.REGISTRATION_TICKET_CANCELLED, 1, None),
+        (FactKind.REGISTRATION_TICKET_CANCELLED, 2, "ticket_withdrawn"),
+        (FactKind.REGISTRATION_TICKET_CANCELLED, 3, "seat_cancelled"),
         (FactKind.REGISTRATION_MOVED, 3, "moved"),
         (FactKind.ADDON_CHOSEN, 3, "addon_chosen"),
         (FactKind.ADDON_PROMOTED, 3, "addon_promoted"),
@@ -210,16 +218,16 @@ GUEST_ADDON = Ticket(
         (FactKind.REGISTRATION_HOLD_EXTENDED, None, None),
     ],
 )
-def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, expected_kind):
+def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, ticket_number, expected_kind):
     order = registration(
         RegistrationStatus.CONFIRMED,
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
         GUEST_TICKET,
         GUEST_ADDON,
     )
     guest_notices = [
         (notice_kind, key_id, recipient)
-        for notice_kind, key_id, recipient in notices_for(fact(kind, order, seat=seat))
+        for notice_kind, key_id, recipient in notices_for(fact(kind, order, ticket_number=ticket_number))
         if key_id != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", "guest")])
@@ -229,7 +237,7 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
 def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
     status = RegistrationStatus.HELD if kind is FactKind.REGISTRATION_HELD else RegistrationStatus.EXPIRED
     short_hold = registration(
-        status, Ticket(number=1, category="std", price_minor=0, currency="EUR"), GUEST_TICKET
+        status, Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"), GUEST_TICKET
     )
     assert len(notices_for(fact(kind, short_hold))) == 1
     long_hold = replace(short_hold, payment=Payment(PaymentMethod.TRANSFER))
@@ -240,10 +248,10 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
     expired_addon = replace(
         GUEST_ADDON, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED)
     )
-    other_guest_ticket = replace(GUEST_TICKET, number=4, box=empty_payload("key_other"), person="other")
+    other_guest_ticket = replace(GUEST_TICKET, number=4, payload=empty_payload("key_other"), person="other")
     order = registration(
         RegistrationStatus.CONFIRMED,
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
         GUEST_TICKET,
         expired_addon,
         other_guest_ticket,
@@ -257,10 +265,10 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
 def test_guest_changing_their_own_data_is_the_only_one_notified():
     order = registration(
         RegistrationStatus.CONFIRMED,
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
         GUEST_TICKET,
     )
-    assert notices_for(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [
+    assert notices_for(fact(FactKind.REGISTRATION_CHANGED, order, ticket_number=2)) == [
         ("changed", "key_guest", "guest")
     ]
 
@@ -313,10 +321,10 @@ def test_change_announced_by_the_series_is_not_announced_again(announced, change
 
 
 def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
-    cancelled_ticket = replace(TRANSFERRED_TICKET, number=3, active=False, box=empty_payload("key_gone"))
+    cancelled_ticket = replace(TRANSFERRED_TICKET, number=3, active=False, payload=empty_payload("key_gone"))
     order = registration(
         RegistrationStatus.CONFIRMED,
-        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=0, currency="EUR"),
         TRANSFERRED_TICKET,
         cancelled_ticket,
     )
@@ -337,7 +345,7 @@ def test_guest_gets_no_mail_while_the_contact_pays_online(method):
     """A bank transfer takes days, so the guest is notified of that reservation."""
     order = registration(
         RegistrationStatus.HELD,
-        Ticket(number=1, category="std", price_minor=900, currency="EUR"),
+        Ticket(number=1, ticket_type="std", price_minor=900, currency="EUR"),
         replace(TRANSFERRED_TICKET, person="guest"),
     )
     notices = notices_for(fact(FactKind.REGISTRATION_HELD, replace(order, payment=Payment(method))))

@@ -49,7 +49,7 @@ async def test_webhook_goes_to_subscribed_endpoints_without_personal_data():
     registration = webhooks.notifications.facts[-1].fact.registration
     assert registration is not None
     assert body["data"]["registration"]["id"] == registration.id
-    for secret in (registration.person, registration.box.key_id, "example.org", "P0"):
+    for secret in (registration.person, registration.payload.key_id, "example.org", "P0"):
         assert secret not in first.body.decode()
     assert [delivery.notice.id for delivery in await webhooks.hooks()] == [first.notice, second.notice]
 

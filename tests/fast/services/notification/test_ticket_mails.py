@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -71,6 +70,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.money.vat import history_after
 from veltrix.domain.orders.registration import MoneySource, PaymentMethod, Registration
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.formatting.qr_codes import qr_code
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
@@ -91,14 +91,14 @@ BANK_ACCOUNT = BankTransfer(
 )
 CONFERENCE_SPEC = event_spec(
     pools=(PoolSpec("main", capacity=10), PoolSpec("rust", capacity=1), PoolSpec("dinner", capacity=10)),
-    categories=(
+    ticket_types=(
         TicketType("std", text("Conference", "Tagung"), ("main",), price_minor=4900, tax_bp=1900),
         TicketType("rust", text("Workshop Rust"), ("rust",), price_minor=2000, addon_to=(), tax_bp=750),
         TicketType("dinner", text("Dinner", "Abendessen"), ("dinner",), addon_to=()),
     ),
     waitlist=Waitlist(size=50),
     payment=PaymentTerms(at_door=True, transfer=BANK_ACCOUNT),
-    codes_by_category=True,
+    codes_by_ticket_type=True,
     access_codes=(AccessCode("c" * 32, locks=False, discount=Discount(DiscountKind.PERCENT, value=2000)),),
 )
 """A conference with ten €49 tickets, two add-ons and a code for 20% off.
@@ -144,7 +144,7 @@ class MailHarness:
             access_code=code,
             payment=payment,
         )
-        command.addons = tuple(ChosenAddOn(seat=0, category=addon) for addon in addons)
+        command.addons = tuple(ChosenAddOn(ticket_number=0, ticket_type=addon) for addon in addons)
         command.guests = (None, *guest_entries)
         [numbered] = await harness.submit(command, self.event, actor=Actor.REGISTRANT)
         assert numbered.fact.registration is not None
@@ -193,7 +193,7 @@ async def test_ticket_and_its_addons_share_one_code(mailer):
     for body in visible_texts(mail):
         assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner.*T1", body)
         assert "We’ll let you know when there’s a place in Workshop Rust" in body
-        assert SIGNER.ticket(mailer.event, order.seats[0].number, holder=1) in body
+        assert SIGNER.ticket_code(mailer.event, order.items[0].number, holder=1) in body
         assert "To pay at the door €49 " in body.replace(":", "")
 
 
@@ -201,12 +201,12 @@ async def test_contact_gets_all_tickets_and_a_guest_only_their_own(mailer):
     order = await mailer.register("Ada", guests=["Grace", None])
     mails = await mailer.mails()
     assert mails.keys() == {"Ada", "Grace"}
-    codes = [SIGNER.ticket(mailer.event, ticket.number, holder=1) for ticket in order.seats]
+    codes = [SIGNER.ticket_code(mailer.event, ticket.number, holder=1) for ticket in order.items]
     assert all(code in mails["Ada"].text for code in codes)
     assert "Grace" in mails["Ada"].text
     guest = mails["Grace"]
     assert guest.message["subject"] == "Your ticket: Autumn Conference & Fair"
-    link = f"https://tickets.example/r/{SIGNER.ticket_link(order.id, order.seats[1].number, holder=1)}"
+    link = f"https://tickets.example/r/{SIGNER.ticket_link(order.id, order.items[1].number, holder=1)}"
     assert guest.links == [link]
     for body in visible_texts(guest):
         assert "Ada has a ticket for you" in body
@@ -238,7 +238,8 @@ async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(mail
     mails = await mailer.mails()
     assert mails.keys() == {"Ada", "Grace"}
     assert all(
-        SIGNER.ticket(mailer.event, order.seats[1].number, holder=2) in mail.text for mail in mails.values()
+        SIGNER.ticket_code(mailer.event, order.items[1].number, holder=2) in mail.text
+        for mail in mails.values()
     )
     assert all("The earlier code no longer works." in body for body in visible_texts(mails["Grace"]))
 
@@ -322,7 +323,7 @@ async def test_addon_promotion_is_mailed_to_contact_and_attendee(mailer):
     first = await mailer.register("First", "rust")
     order = await mailer.register("Ada", guests=["Grace"])
     await mailer.mails()
-    await mailer.submit(ChooseAddOn(order.id, order.seats[1].number, "rust"))
+    await mailer.submit(ChooseAddOn(order.id, order.items[1].number, "rust"))
     for mail in (await mailer.mails()).values():
         assert mail.message["subject"] == "Workshop Rust on the waitlist: Autumn Conference & Fair"
     await mailer.submit(Cancel(first.id))
@@ -340,7 +341,7 @@ async def test_expired_addon_mail_says_that_the_ticket_stays_valid(mailer):
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900))
     await mailer.mails()
-    await mailer.submit(ChooseAddOn(order.id, order.seats[0].number, "rust"))
+    await mailer.submit(ChooseAddOn(order.id, order.items[0].number, "rust"))
     chosen = (await mailer.mails())["Ada"]
     assert chosen.message["subject"] == "Workshop Rust reserved: Autumn Conference & Fair"
     assert "Workshop Rust, €20 (not paid yet)" in chosen.text
@@ -395,9 +396,9 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(mailer, sour
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Bob", address_of("Bob"))
     )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[0].number))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[0].number))
     await mailer.mails()
-    await mailer.submit(Cancel(received_id(order.id, order.seats[0].number)))
+    await mailer.submit(Cancel(received_id(order.id, order.items[0].number)))
     text = " ".join((await mailer.mails())["Bob"].text.split())
     is_asked = source is not MoneySource.PROVIDER
     assert ("You can already add your bank details" in text) == is_asked
@@ -413,7 +414,7 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=1000))
     await mailer.mails()
     encrypted_person = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, seat=None))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, ticket_number=None))
     await mailer.mails()
     harness.clock.ms += 15 * DAY_MS
     await mailer.submit(ExpireHold(order.id, hold_number=1), actor=Actor.SYSTEM)
@@ -443,11 +444,11 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(transfers_whole_
             order.id,
             person_of("Bob"),
             encrypted_person,
-            None if transfers_whole_order else order.seats[0].number,
+            None if transfers_whole_order else order.items[0].number,
         )
     )
     await mailer.mails()
-    bob_registration = order.id if transfers_whole_order else received_id(order.id, order.seats[0].number)
+    bob_registration = order.id if transfers_whole_order else received_id(order.id, order.items[0].number)
     await mailer.submit(Cancel(bob_registration))
     assert "Refund not decided yet: €49" in (await mailer.mails())["Ada"].text
     await mailer.submit(ReturnMoney(bob_registration))
@@ -491,7 +492,7 @@ async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
     await mailer.mails()
     for ticket_number, lines in (
         (
-            order.seats[0].number,
+            order.items[0].number,
             ("Total: €73.50", "Including a fee of: €24.50", "Paid: €98"),
         ),
         (None, ("To be refunded: €49", "Fee: €49", "Paid: €98")),
@@ -541,7 +542,7 @@ async def test_ticket_paid_in_test_mode_is_marked(mailer):
     await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
-    await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, practice=True))
+    await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, test_mode=True))
     mail = (await mailer.mails())["Ada"]
     for part in (mail.text, mail.visible_text):
         assert "test ticket" in " ".join(part.split()), part
@@ -586,7 +587,9 @@ async def test_a_mail_names_the_vat_that_a_sold_ticket_has_kept(mailer):
     await mailer.notifications.submit(AdoptRules(NEWEST_RULES))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     event = await mailer.notifications.view(mailer.event)
-    spec = replace(event.spec, categories=tuple(replace(kind, tax_bp=700) for kind in event.spec.categories))
+    spec = replace(
+        event.spec, ticket_types=tuple(replace(kind, tax_bp=700) for kind in event.spec.ticket_types)
+    )
     event = replace(event, spec=spec, vat=history_after(event, spec, 1, keeps_sold=True, keeps_splits=True))
     custom = CustomText(Draft("held", "en", "{{ title }}", "{{ seats }}"))
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
@@ -610,7 +613,7 @@ async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(mailer
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Bob", address_of("Bob"))
     )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[0].number))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[0].number))
     mails = await mailer.mails()
     assert mails.keys() == {"Ada", "Bob"}
     assert "Ada has passed a ticket on to you" in mails["Bob"].text
@@ -629,7 +632,7 @@ async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(mailer)
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Bob", address_of("Bob"))
     )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[1].number))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[1].number))
     mails = await mailer.mails()
     assert {name: mail.message["subject"].partition(":")[0] for name, mail in mails.items()} == {
         "Bob": "A ticket for you",
@@ -645,7 +648,7 @@ async def test_transfer_of_a_guests_ticket_by_the_contact_names_the_contact(mail
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Bob", address_of("Bob"), of_contact=True)
     )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[1].number))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[1].number))
     assert "Ada has passed a ticket on to you" in (await mailer.mails())["Bob"].text
 
 
@@ -655,8 +658,8 @@ async def test_transfer_mail_does_not_name_an_erased_sender(mailer):
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Bob", address_of("Bob"))
     )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[0].number))
-    await mailer.notifications.vault.destroy([order.box.key_id])
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[0].number))
+    await mailer.notifications.vault.destroy([order.payload.key_id])
     assert "Someone has passed a ticket on to you" in (await mailer.mails())["Bob"].text
 
 
@@ -728,8 +731,8 @@ async def test_resend_mails_a_persons_active_tickets_as_contact_and_guest(mailer
     assert {mail.recipient for mail in sent} == {address_of("Ada")}
     texts = [parse_mail(mail.content).text for mail in sent]
     codes = [
-        SIGNER.ticket(mailer.event, ticket.number, holder=1)
-        for ticket in (ada_order.seats[0], bob_order.seats[1])
+        SIGNER.ticket_code(mailer.event, ticket.number, holder=1)
+        for ticket in (ada_order.items[0], bob_order.items[1])
     ]
     assert [re.findall(r"T1\w+", body) for body in texts] == [[code] for code in codes]
     assert all("/u/org_1/reminder/u1" in body for body in texts)
@@ -752,10 +755,10 @@ async def test_second_confirmation_links_to_an_earlier_active_order(mailer):
 
 async def erase_person(mailer: MailHarness, order: Registration, name: str) -> set[str]:
     """Erase a person as the registration service does, and return the recipients of the remaining mails."""
-    for ticket in order.seats:
-        if ticket.box is not None and ticket.person == person_of(name):
+    for ticket in order.items:
+        if ticket.payload is not None and ticket.person == person_of(name):
             await mailer.submit(
-                AttributeKey(person_of(name), ticket.box.key_id, order.id, whole=True), actor=Actor.SYSTEM
+                AttributeKey(person_of(name), ticket.payload.key_id, order.id, whole=True), actor=Actor.SYSTEM
             )
     await mailer.submit(ErasePerson(person_of(name)))
     await mailer.notifications.publish()
@@ -777,7 +780,7 @@ async def test_erasing_the_sender_deletes_the_transfer_mails_that_name_them(mail
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Bob", address_of("Bob"))
     )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[1].number))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[1].number))
     assert "Ada" in (await mailer.mails())["Bob"].text
     await mailer.register("Bob")
     assert (await mailer.mails()).keys() == {"Bob"}
@@ -822,7 +825,7 @@ async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(mailer)
     await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
-    await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, practice=True))
+    await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, test_mode=True))
     text = " ".join((await mailer.mails())["Ada"].text.split())
     assert "This is a test order" in text
     assert "aren’t valid at the door" in text
@@ -833,7 +836,7 @@ async def test_calendar_sequence_keeps_rising_after_a_restore():
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     event = await harness.event()
-    await harness.submit(MarkRestored(harness.clock.ms, skip_seats=10_000), event, actor=Actor.SYSTEM)
+    await harness.submit(MarkRestored(harness.clock.ms, skip_tickets=10_000), event, actor=Actor.SYSTEM)
     await harness.register(event)
     await harness.publish()
     await harness.new_process().run()

@@ -8,7 +8,6 @@ command that resumes waitlist promotions that did not fit into one decision.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -35,6 +34,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.values import replace
 from veltrix.ports.log import LogRecord
 from veltrix.services.processing.batch import Poisoned, decide_batch, merge, needs_of, read_entries
 
@@ -111,7 +111,7 @@ async def test_a_record_that_was_appended_twice_keeps_its_key(partition: Partiti
     partition.register(event)
     envelope, _ = partition.log[-1]
     assert isinstance(envelope.body, commands.Register)
-    again = replace(envelope.body, box=replace(envelope.body.box, key_id="key_" + "2" * 32))
+    again = replace(envelope.body, payload=replace(envelope.body.payload, key_id="key_" + "2" * 32))
     values = [*partition.log, (envelope, NOW_MS), (replace(envelope, body=again), NOW_MS)]
     replay = Replay()
     await replay.decide(records_of(values))
@@ -391,7 +391,7 @@ async def test_only_the_waitlist_stays_cached_after_a_batch(partition: Partition
     cached_event = replay.state.events[event]
     assert cached_event is not None
     assert list(cached_event.registrations) == [waiting]
-    assert (cached_event.people, cached_event.seat_owners, cached_event.is_fully_loaded) == ({}, {}, False)
+    assert (cached_event.people, cached_event.ticket_owners, cached_event.is_fully_loaded) == ({}, {}, False)
 
 
 async def test_cache_keeps_the_most_recent_events_with_their_waitlists(partition: Partition):

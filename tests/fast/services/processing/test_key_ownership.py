@@ -5,8 +5,6 @@ command is refused or quarantined (set aside after an error), a sweep destroys t
 that corrects an invoice reuses the stored invoice's key, so destroying it would make the invoice unreadable.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.clock import wall_clock
@@ -25,6 +23,7 @@ from veltrix.domain.decider import refuse_record
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.state import PartitionState
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.services.processing.key_ownership import abandoned_keys
 
@@ -68,10 +67,10 @@ async def test_version_conflict_destroys_a_new_key_but_not_a_shared_one(details,
     """An automatic correction reuses the invoice's key, and a buyer's request has a new one."""
     async with invoicing_platform(details, rules_version) as (platform, event):
         stored = await order_with_invoice(platform, event)
-        shared = (stored.invoice_wish or stored.invoices[0]).box
+        shared = (stored.invoice_wish or stored.invoices[0]).payload
         [(new_key, _)] = await platform.vault.reserve(1)
-        for box in (shared, replace(shared, key_id=new_key)):
-            command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", box)
+        for payload in (shared, replace(shared, key_id=new_key)):
+            command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", payload)
             assert await refusal_of(platform, event, command, stored.version + 1) is Refusal.VERSION_CONFLICT
         assert await platform.vault.existing([shared.key_id, new_key]) == {shared.key_id}
         assert [key_id for _, key_id in await swept_keys(platform.ledger)] == [new_key]
@@ -82,7 +81,7 @@ async def test_the_sweep_keeps_the_key_of_a_correction_with_another_refusal():
     async with invoicing_platform() as (platform, event):
         stored = await order_with_invoice(platform, event)
         await platform.organizer.post(f"/v1/registrations/{stored.id}/cancel")
-        command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", stored.invoices[0].box)
+        command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", stored.invoices[0].payload)
         assert await refusal_of(platform, event, command) is Refusal.NOT_ACTIVE
         assert await swept_keys(platform.ledger) == []
 
@@ -94,7 +93,7 @@ async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
         register = decode_command(
             (await platform.log.read(partition=0, offset=stored.arrival, max_records=1, wait_s=0))[0].value
         )
-        command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", stored.invoices[0].box)
+        command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", stored.invoices[0].payload)
         correction = Envelope(
             "cmd_" + "1" * 32, "acme", event, command, Actor.SYSTEM, stamp_ms=0, fingerprint=""
         )
@@ -104,7 +103,10 @@ async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
             refuse_record(state, offset, Refusal.QUARANTINED, "", envelope).decision
             for offset, envelope in enumerate((register, register, correction))
         )
-        assert await abandoned_keys(platform.ledger, 0, [first]) == [stored.box.key_id, command.box.key_id]
+        assert await abandoned_keys(platform.ledger, 0, [first]) == [
+            stored.payload.key_id,
+            command.payload.key_id,
+        ]
         assert await abandoned_keys(platform.ledger, 0, others) == []
 
 
@@ -115,7 +117,7 @@ async def test_a_requested_invoice_belongs_to_the_buyer_after_a_transfer(erased,
         stored = await order_with_invoice(platform, event)
         await transfer(platform, stored.id)
         await erase(platform, event, f"{erased}@example.org")
-        assert bool(await platform.vault.existing([stored.invoice_wish.box.key_id])) is is_kept
+        assert bool(await platform.vault.existing([stored.invoice_wish.payload.key_id])) is is_kept
         assert (await vault_audit(platform).run()).losses == []
 
 
@@ -143,9 +145,9 @@ async def test_key_of_a_requested_invoice_is_kept_longer_for_a_postponed_event()
 async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket():
     """Rules 10 store the credit note in the recipient's registration, here a year later."""
     async with invoicing_platform(rules_version=10) as (platform, event):
-        registration, link = await register_buyer(platform, event, seats=2)
+        registration, link = await register_buyer(platform, event, tickets=2)
         await request_invoice(platform, link)
-        ticket_number = (await platform.ledger.registration(registration)).seats[1].number
+        ticket_number = (await platform.ledger.registration(registration)).items[1].number
         await transfer(platform, registration, seat=ticket_number)
         next_year_ms = platform.clock.now_ms() + 366 * limits.DAY_MS
         wall_clock.freeze(next_year_ms)

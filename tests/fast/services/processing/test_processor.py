@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Callable, Coroutine
-from dataclasses import replace
 from typing import Any
 from zoneinfo import ZoneInfoNotFoundError
 
@@ -28,6 +27,7 @@ from veltrix.domain.decider import RulesUnknown
 from veltrix.domain.events.event import Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Fenced, Mismatch, OutcomeUnknown, Rejected, Unavailable

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -26,6 +25,7 @@ from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.orders.registration import EncryptedPayload
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Term
 from veltrix.services.processing.processor import Processor
@@ -231,7 +231,10 @@ async def keys_left_after_erasure(
         envelope, append_ms = harness.partition.log[-1]
         assert isinstance(envelope.body, commands.Register)
         payload = EncryptedPayload(next(keys), envelope.id, form_version=1, sealed=b"sealed")
-        harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=payload)), append_ms)
+        harness.partition.log[-1] = (
+            replace(envelope, body=replace(envelope.body, payload=payload)),
+            append_ms,
+        )
     last = await harness.append_partition_commands()
     processor = await harness.processor()
     await harness.run_until_decided(processor, last)
@@ -301,7 +304,7 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
     envelope, append_ms = harness.partition.log[-1]
     assert isinstance(envelope.body, commands.Register)
     payload = EncryptedPayload(old_key, envelope.id, form_version=1, sealed=b"sealed")
-    harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=payload)), append_ms)
+    harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, payload=payload)), append_ms)
     harness.partition.submit(commands.ErasePerson("ann" if erased_first else "bob"), event)
     changed = EncryptedPayload(new_key, envelope.id, form_version=1, sealed=b"sealed")
     harness.partition.submit(commands.ChangeAnswers(registration, "ann", changed, form_version=1), event)
@@ -338,7 +341,7 @@ async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_cont
     late = harness.partition.envelope(
         commands.ChangeAnswers(registration, "gina", payloads[2], form_version=1), event, holder=1
     )
-    late.seat = harness.partition.registration(registration).seats[1].number
+    late.ticket_number = harness.partition.registration(registration).items[1].number
     assert harness.partition.judge(late).decision.refusal is None
     last = await harness.append_partition_commands()
     processor = await harness.processor()
@@ -367,7 +370,7 @@ async def test_a_guest_who_is_registered_again_after_an_erasure_keeps_a_change()
     change = harness.partition.envelope(
         commands.ChangeAnswers(registration, "gina", changed, form_version=1), event, holder=1
     )
-    change.seat = harness.partition.registration(registration).seats[1].number
+    change.ticket_number = harness.partition.registration(registration).items[1].number
     assert harness.partition.judge(change).decision.refusal is None
     last = await harness.append_partition_commands()
     processor = await harness.processor()

@@ -9,7 +9,6 @@ and 1.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -23,6 +22,7 @@ from veltrix.domain import commands
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.ledger import DueItem
@@ -183,7 +183,7 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     harness.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=commands.Actor.SYSTEM)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)),
-        categories=(
+        ticket_types=(
             make_ticket_type("std"),
             make_ticket_type("dinner", "dinner", addon_to=(), price_minor=900),
         ),
@@ -193,7 +193,7 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     event = harness.partition.create(spec)
     people = [harness.partition.registered(event) for _ in range(2)]
     for registration_id in people:
-        ticket_number = harness.partition.registration(registration_id).seats[0].number
+        ticket_number = harness.partition.registration(registration_id).items[0].number
         harness.partition.submit(commands.ChooseAddOn(registration_id, ticket_number, "dinner"), event)
     last = await harness.append_partition_commands()
     await decide(harness, last)
@@ -204,7 +204,7 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     assert [registration and registration.status for registration in stored] == [
         RegistrationStatus.CONFIRMED
     ] * 2
-    addons = [registration.seats[1].addon for registration in stored if registration]
+    addons = [registration.items[1].addon for registration in stored if registration]
     assert [addon and addon.status for addon in addons] == [AddOnStatus.EXPIRED, AddOnStatus.HELD]
 
 
@@ -402,8 +402,8 @@ async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.
         partition.register(event, person=person)
         envelope, append_ms = partition.log[-1]
         assert isinstance(envelope.body, commands.Register)
-        box = replace(envelope.body.box, key_id=key_id)
-        partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=box)), append_ms)
+        payload = replace(envelope.body.payload, key_id=key_id)
+        partition.log[-1] = (replace(envelope, body=replace(envelope.body, payload=payload)), append_ms)
     for envelope, append_ms in partition.log:
         harness.clock.ms = append_ms
         await harness.append(envelope)

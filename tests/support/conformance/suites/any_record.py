@@ -11,7 +11,6 @@ import asyncio
 import json
 import tempfile
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -34,6 +33,7 @@ from veltrix.domain.decider import NEWEST_RULES, RULES
 from veltrix.domain.events.event import Holds, Waitlist
 from veltrix.domain.identifiers import EVENT, command_id, entity_id
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.records import skip_record
@@ -79,8 +79,8 @@ class SampleLog:
         body: Any = BODIES[kind]
         if hasattr(body, "registration"):
             body = replace(body, registration=self.registration)
-        if hasattr(body, "seat"):
-            body = replace(body, seat=1)
+        if hasattr(body, "ticket_number"):
+            body = replace(body, ticket_number=1)
         if isinstance(body, commands.ChangeEvent):
             body = replace(body, spec=self.partition.event(self.event).spec, if_version=2)
         envelope = self.envelope(body, f"{kind}/{number}")

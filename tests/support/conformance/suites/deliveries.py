@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-from dataclasses import replace
 
 import pytest
 
@@ -28,6 +27,7 @@ from tests.support.conformance.delivery_examples import (
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.admin_actions import (
     AdminAction,

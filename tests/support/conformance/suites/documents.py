@@ -4,10 +4,9 @@ A document is identified by (organizer, kind, id). `about` names its subject, an
 background work on it. A `due_ms` or `expires_ms` of 0 means never.
 """
 
-from dataclasses import replace
-
 import pytest
 
+from veltrix.domain.values import replace
 from veltrix.ports.documents import Document, Selection
 from veltrix.ports.errors import Unavailable
 

@@ -82,7 +82,7 @@ async def query_results(ledger: LedgerAdapter, log: list[tuple[Envelope, int]]) 
         sorted(loaded.slugs.items()),
         loaded.registrations,
         sorted(loaded.people.items()),
-        sorted(loaded.seat_owners.items()),
+        sorted(loaded.ticket_owners.items()),
         await ledger.quarantined(0),
         await ledger.facts(0, after_seq=0, limit=10_000),
         await ledger.unaccepted_with_keys(0, after_offset=-1, before_ms=10**15, limit=1_000),
@@ -91,7 +91,10 @@ async def query_results(ledger: LedgerAdapter, log: list[tuple[Envelope, int]]) 
     for event in sorted(needs.events):
         view = await ledger.event(event)
         state = loaded.events[event]
-        results += [view, state and (state.pools, state.next_seat, state.code_uses, state.registrations)]
+        results += [
+            view,
+            state and (state.pools, state.next_ticket_number, state.code_uses, state.registrations),
+        ]
         results += [state and sorted(state.waiting.lines())]
         results += [await ledger.registrations(Filter(event), after=-1, limit=1_000)]
         for status in RegistrationStatus:
@@ -101,9 +104,9 @@ async def query_results(ledger: LedgerAdapter, log: list[tuple[Envelope, int]]) 
                 await ledger.registrations(Filter(event, payments=frozenset({payment})), after=-1, limit=3)
             )
         results.append(await ledger.registrations(Filter(event, waiting_addons=True), after=-1, limit=1_000))
-        for ticket_type in () if view is None else view.event.spec.categories:
+        for ticket_type in () if view is None else view.event.spec.ticket_types:
             results.append(
-                await ledger.registrations(Filter(event, category=ticket_type.key), after=-1, limit=3)
+                await ledger.registrations(Filter(event, ticket_type=ticket_type.key), after=-1, limit=3)
             )
         for number in range(10):
             person = f"person-{number}"

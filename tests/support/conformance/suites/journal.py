@@ -6,13 +6,13 @@ compare-and-swap. "States" are opaque bytes that are saved with the rows, by eve
 """
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 from msgspec import structs
 
 from veltrix.domain.accounts.account import MoneySource, Pot
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind, Totals
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, MonthFilter, RowFilter
 
@@ -20,7 +20,9 @@ ACME = RowFilter("acme")
 
 
 def charge(order, day):
-    return Charge(order, seat=1, category="std", pot=Pot.PRICE, tax_bp=1900, amount_minor=2**40, day=day)
+    return Charge(
+        order, ticket_number=1, ticket_type="std", pot=Pot.PRICE, tax_bp=1900, amount_minor=2**40, day=day
+    )
 
 
 def entry(order, payer, day):
@@ -32,9 +34,9 @@ def entry(order, payer, day):
         MoneySource.TRANSFER,
         amount_minor=5,
         from_pot=Pot.OUTSIDE,
-        from_seat=0,
+        from_ticket=0,
         to_pot=Pot.PRICE,
-        to_seat=1,
+        to_ticket=1,
         day=day,
     )
 

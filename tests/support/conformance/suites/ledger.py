@@ -13,7 +13,6 @@ and `due` lists the timers that have expired.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from itertools import product
 
 import pytest
@@ -77,6 +76,7 @@ from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatu
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.state import Person, RequiredKeys
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
@@ -246,7 +246,7 @@ async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[Ledge
     owner = await new_partition_owner(ledger.adapter)
     two_pools = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("side", capacity=5)),
-        categories=(make_ticket_type("std"), make_ticket_type("extra", "side")),
+        ticket_types=(make_ticket_type("std"), make_ticket_type("extra", "side")),
     )
     created = await owner.decide(owner.envelope(CreateEvent(two_pools, "key_hash")))
     event = created.decisions[0].event
@@ -270,7 +270,7 @@ async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(
     item = ProgrammeItem(
         "10:00",
         spec.title,
-        slots=SlotRow("entry", minutes=20, count=2, capacity=1, categories=("std",), closed=(2,)),
+        slots=SlotRow("entry", minutes=20, count=2, capacity=1, ticket_types=("std",), closed=(2,)),
     )
     created = await owner.decide(owner.envelope(CreateEvent(replace(spec, programme=(item,)), "key_hash")))
     event = created.decisions[0].event
@@ -336,9 +336,9 @@ async def test_duplicate_ticket_number_is_rejected(ledger: AdapterUnderTest[Ledg
     changes = await owner.prepare(owner.register(event), owner.register(event))
     second, third = changes.registrations
     for invalid in (
-        [replace(second, seats=first.seats)],
-        [second, replace(third, seats=second.seats)],
-        [replace(second, seats=(*second.seats, *second.seats))],
+        [replace(second, items=first.items)],
+        [second, replace(third, items=second.items)],
+        [replace(second, items=(*second.items, *second.items))],
     ):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(replace(changes, registrations=invalid))
@@ -357,7 +357,7 @@ async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(
     for invalid in (
         replace(first, event=other),
         replace(first, arrival=first.arrival + 50),
-        replace(first, id="reg_new", event="evt_none", seats=()),
+        replace(first, id="reg_new", event="evt_none", items=()),
     ):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=[invalid]))
@@ -407,15 +407,15 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
     owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     priced = (replace(make_ticket_type("std"), price_minor=500),)
-    event = await owner.create(event_spec(categories=priced, payment=PaymentTerms(online=OnlinePayment())))
+    event = await owner.create(event_spec(ticket_types=priced, payment=PaymentTerms(online=OnlinePayment())))
     first, second = await owner.create_registration(event), await owner.create_registration(event)
-    body = RecordPayment(first.id, first.person, amount_minor=500, practice=True)
+    body = RecordPayment(first.id, first.person, amount_minor=500, test_mode=True)
     await owner.decide(owner.envelope(body, event), owner.envelope(EndTestMode(first.id), event))
     assert await ledger.adapter.registration(first.id) is None
     stored = await ledger.adapter.registration(first.id, deleted=True)
     assert stored is not None and stored.status is RegistrationStatus.DELETED
     other_statuses = frozenset(RegistrationStatus) - {RegistrationStatus.DELETED}
-    for query in (Filter(event), Filter(event, other_statuses), Filter(event, category="std")):
+    for query in (Filter(event), Filter(event, other_statuses), Filter(event, ticket_type="std")):
         assert [
             registration.id for registration in await ledger.adapter.registrations(query, after=-1, limit=10)
         ] == [second.id]
@@ -446,17 +446,19 @@ async def test_a_donation_stays_outside_the_one_per_email_constraint(ledger: Ada
     spec = event_spec(one_per_email=True)
     event = await owner.create(spec)
     first = await owner.create_registration(event, "anna")
-    gift = replace(spec.categories[0], key="gift", pools=(), admits=0)
+    gift = replace(spec.ticket_types[0], key="gift", pools=(), admits=0)
     for command in (
-        ChangeEvent(replace(spec, categories=(*spec.categories, gift)), if_version=2),
+        ChangeEvent(replace(spec, ticket_types=(*spec.ticket_types, gift)), if_version=2),
         AddTicket(first.id, "gift"),
-        Cancel(first.id, first.seats[0].number),
+        Cancel(first.id, first.items[0].number),
     ):
         await owner.decide(owner.envelope(command, event))
     await owner.create_registration(event, "anna", "std", "gift")
     await owner.create_registration(event, "anna", "gift")
     loaded = await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))
-    assert loaded.people[event, "anna"] == Person(registrations=1, seats=1, donation_orders=2, donations=3)
+    assert loaded.people[event, "anna"] == Person(
+        registrations=1, ticket_count=1, donation_orders=2, donations=3
+    )
     refused = await owner.decide(owner.register(event, "anna"))
     assert refused.decisions[0].outcome is Outcome.REFUSED
 
@@ -516,7 +518,7 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Adapt
     state = loaded.events[event]
     assert state is not None
     assert (state.pools["main"].capacity, state.pools["main"].taken) == (1, 1)
-    assert state.next_seat == 5
+    assert state.next_ticket_number == 5
     assert [line for _, line in state.waiting.lines()] == [
         [(registration.arrival, registration.id) for registration in (waiting[0], waiting[2])]
     ]
@@ -532,7 +534,7 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnde
     """An order's origin is the buyer's network and mailbox. Cancelled tickets do not count as unpaid."""
     owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(11)))
-    spec = event_spec(2, categories=(make_ticket_type("std", price_minor=100),), waitlist=Waitlist(5))
+    spec = event_spec(2, ticket_types=(make_ticket_type("std", price_minor=100),), waitlist=Waitlist(5))
     event = await owner.create(replace(spec, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit()))
     orders = [owner.register(event) for _ in range(4)]
     for index, order in enumerate(orders):
@@ -695,7 +697,7 @@ async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: AdapterU
     assert state is not None
     state.pools["main"].taken = 7
     state.code_uses["x"] = 1
-    loaded.people[event, "anna"].seats = 9
+    loaded.people[event, "anna"].ticket_count = 9
     reloaded = await ledger.adapter.load(0, RequiredKeys(events={event}, people={(event, "anna")}))
     assert reloaded.people[event, "anna"] == Person()
     assert await ledger_rows(ledger.adapter) == before
@@ -716,7 +718,7 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
         slugs={("org_1", "conf"), ("org_1", "none")},
         registrations={cancelled.id, "reg_none"},
         people={(event, "anna"), (event, "nobody"), ("evt_none", "anna")},
-        seats={(event, 2), (event, 99)},
+        ticket_numbers={(event, 2), (event, 99)},
     )
     loaded = await ledger.adapter.load(0, needs)
     assert list(loaded.decided) == [command.id]
@@ -727,16 +729,16 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
     assert loaded.registrations["reg_none"] is None
     assert loaded.registrations[registration.id] == registration  # loaded as the owner of ticket 2
     assert loaded.people == {
-        (event, "anna"): Person(registrations=1, seats=2),
+        (event, "anna"): Person(registrations=1, ticket_count=2),
         (event, "nobody"): Person(),
         ("evt_none", "anna"): Person(),
     }
-    assert loaded.seat_owners == {(event, 2): registration.id, (event, 99): None}
+    assert loaded.ticket_owners == {(event, 2): registration.id, (event, 99): None}
     state = loaded.events[event]
     assert state is not None
     assert state.registrations[cancelled.id] == stored
     assert state.people["anna"] is loaded.people[event, "anna"]
-    assert state.seat_owners == {2: registration.id, 99: None}
+    assert state.ticket_owners == {2: registration.id, 99: None}
 
 
 async def test_transferred_registration_counts_for_its_current_holder(
@@ -752,15 +754,18 @@ async def test_transferred_registration_counts_for_its_current_holder(
 
     transfer = owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b")), event)
     ticket_transfer = owner.envelope(
-        Transfer(first.id, "carla", dummy_payload("cmd_c"), first.seats[0].number), event
+        Transfer(first.id, "carla", dummy_payload("cmd_c"), first.items[0].number), event
     )
     await owner.decide(transfer, ticket_transfer)
     assert await counts_of("anna") == Person()
-    assert await counts_of("berta") == Person(registrations=1, seats=2)
+    assert await counts_of("berta") == Person(registrations=1, ticket_count=2)
     assert await counts_of("carla") == Person()
     await owner.decide(owner.envelope(Transfer(first.id, "anna", dummy_payload("cmd_a")), event))
-    await owner.decide(owner.envelope(Cancel(first.id, first.seats[1].number), event))
-    assert (await counts_of("anna"), await counts_of("berta")) == (Person(registrations=1, seats=1), Person())
+    await owner.decide(owner.envelope(Cancel(first.id, first.items[1].number), event))
+    assert (await counts_of("anna"), await counts_of("berta")) == (
+        Person(registrations=1, ticket_count=1),
+        Person(),
+    )
 
 
 async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[LedgerAdapter]):
@@ -990,11 +995,11 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Adap
         owner.register(other, "anna"),
     )
     await owner.decide(
-        owner.envelope(Transfer(registration.id, "anna", payloads[2], registration.seats[0].number), event)
+        owner.envelope(Transfer(registration.id, "anna", payloads[2], registration.items[0].number), event)
     )
     offset = owner.state.next_offset
     await owner.decide(owner.register(event, "anna"))
-    expected = [first.box.key_id, payloads[0].key_id, refused.box.key_id, payloads[2].key_id]  # type: ignore[union-attr]  # both have payloads
+    expected = [first.payload.key_id, payloads[0].key_id, refused.payload.key_id, payloads[2].key_id]  # type: ignore[union-attr]  # both have payloads
     assert await ledger.adapter.keys_of(event, "anna", offset) == expected
     assert await ledger.adapter.keys_of(event, "anna", offset - 1) == expected[:3]
     assert await ledger.adapter.keys_of(event, "berta", offset) == [payloads[1].key_id]
@@ -1009,12 +1014,12 @@ async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
     event = await owner.create(event_spec(1))
     accepted = owner.register(event)
     refused = [owner.register(event) for _ in range(3)]
-    duplicate = replace(accepted, body=replace(accepted.body, box=dummy_payload("cmd_again")))  # type: ignore[arg-type]  # a Register
+    duplicate = replace(accepted, body=replace(accepted.body, payload=dummy_payload("cmd_again")))  # type: ignore[arg-type]  # a Register
     await owner.decide(accepted, duplicate, *refused, b"garbage")
     start_ms = owner.now_ms
     owner.now_ms += 1_000
     await owner.decide(owner.register(event))
-    keys = [envelope.box.key_id for envelope in (duplicate, *refused) if envelope.box is not None]
+    keys = [envelope.payload.key_id for envelope in (duplicate, *refused) if envelope.payload is not None]
     unused = list(zip(range(3, 7), keys, strict=True))
     assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 10) == unused
     assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 2) == unused[:2]
@@ -1027,7 +1032,9 @@ async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTes
     owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna")
-    await owner.decide(owner.envelope(CheckIn(seat=1, holder=1, scan_id="scan"), event, Actor.ORGANIZER))
+    await owner.decide(
+        owner.envelope(CheckIn(ticket_number=1, holder=1, scan_id="scan"), event, Actor.ORGANIZER)
+    )
     (row,) = await ledger_rows(ledger.adapter, "seats")
     assert row[1] == (event, 1, first.id, "confirmed", "std", 0, "EUR", 1, owner.now_ms)
 

@@ -8,7 +8,6 @@ sending quota) and bounces.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 from tests.support.conformance import notice_examples
 from tests.support.conformance.adapters import AdapterUnderTest, NoticeStoreAdapter
@@ -16,6 +15,7 @@ from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.values import replace
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notification.notices import (

@@ -9,12 +9,12 @@ release or drop it. A `FanOut` is a job that notifies everyone registered for an
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest
 from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, enqueue_notices, notice
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced, Unavailable
 from veltrix.ports.notification.notices import (
     HELD,

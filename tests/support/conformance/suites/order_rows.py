@@ -1,11 +1,11 @@
 """Conformance tests for `OrderRowStore`."""
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
 from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
 from veltrix.ports.order_rows import (

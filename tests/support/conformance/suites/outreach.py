@@ -7,13 +7,13 @@ actions (tasks for the notification service).
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest
 from tests.support.conformance.settings_examples import ENDPOINT, secret, template
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus

@@ -51,7 +51,7 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Adapter
     owner = await new_partition_owner(ledger.adapter)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=2), PoolSpec("extra", capacity=5)),
-        categories=(make_ticket_type("std"), make_ticket_type("more", "main", "extra")),
+        ticket_types=(make_ticket_type("std"), make_ticket_type("more", "main", "extra")),
         waitlist=Waitlist(5),
         access_codes=(AccessCode("h", "press"),),
     )

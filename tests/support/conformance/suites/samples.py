@@ -124,7 +124,7 @@ async def sell_tickets(
     event = await owner.create(event_spec(10))
     await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
     cancelled = await owner.create_registration(event)
-    await owner.decide(owner.envelope(Cancel(cancelled.id, seat=None), event))
+    await owner.decide(owner.envelope(Cancel(cancelled.id, ticket_number=None), event))
     await checked_ledger.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
     return owner, event
 
@@ -170,7 +170,7 @@ async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledge
     balance = await checked_ledger.samples.balance(event)
     assert balance is not None
     assert {pool: numbers.taken for pool, numbers in balance.pools.items()} == {"main": 5}
-    assert dict(balance.seats) == {"std": 5}
+    assert dict(balance.tickets) == {"std": 5}
     offset, seq = owner.state.next_offset, owner.state.next_seq
     assert await checked_ledger.samples.decisions(0, most=1_000) == Run(
         offset, first=0, last=offset - 1, next_number=offset
@@ -190,7 +190,7 @@ async def test_waitlisted_addons_do_not_count_as_taken_seats(checked_ledger: Che
         await register_with_addons(owner, event, "workshop", "dinner")
     balance = await checked_ledger.samples.balance(event)
     assert balance is not None
-    assert dict(balance.seats) == {"std": 3, "workshop": 1, "dinner": 2}
+    assert dict(balance.tickets) == {"std": 3, "workshop": 1, "dinner": 2}
     await checked_ledger.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
     await plan_notices(checked_ledger)
     await checked_ledger.checker().round()
@@ -332,7 +332,7 @@ async def test_checker_pauses_after_counting_many_tickets(
     Pauses keep the load independent of event size.
     """
     await sell_tickets(checked_ledger)
-    monkeypatch.setattr("veltrix.observability.checker.CHECK_SEATS_PER_S", 0.01)
+    monkeypatch.setattr("veltrix.observability.checker.CHECK_TICKETS_PER_S", 0.01)
     checker = checked_ledger.checker()
     clock = ManualClock()
     checker.clock = clock

@@ -6,8 +6,6 @@ maps each seat to its ticket's number.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
@@ -17,6 +15,7 @@ from tests.support.domain.partition import event_spec
 from veltrix.domain.commands import AdoptRules, Cancel, ChangeSeats
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import RequiredKeys
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced, Rejected
 
 
@@ -48,7 +47,7 @@ async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: AdapterUnderT
     changes = await owner.prepare(owner.register(event), owner.register(event))
     second, third = changes.registrations
     for other in first, second:
-        double_booked = replace(third, seats=(replace(third.seats[0], spot=other.seats[0].spot),))
+        double_booked = replace(third, items=(replace(third.items[0], seat=other.items[0].seat),))
         invalid = replace(changes, registrations=[second, double_booked])
         with pytest.raises(Rejected, match="spot"):
             await ledger.adapter.commit(invalid)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
 from tests.support.clock import within
 from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.domain import limits
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Rejected
 from veltrix.ports.settings import ClusterSettings, SettingsDocument
 

@@ -7,7 +7,6 @@ of columns. `restarted` keeps caches from answering.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from unittest.mock import ANY
 
 import pytest
@@ -24,6 +23,7 @@ from veltrix.domain.mail.budget import Usage
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import RequiredKeys
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_command, encode_command
 from veltrix.ports.access import ApiKey
 from veltrix.ports.documents import Document, Selection

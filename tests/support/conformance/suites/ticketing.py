@@ -57,7 +57,7 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Adapter
     both = await register_with_addons(owner, event, "workshop", "dinner")
     party = await register_with_addons(owner, event, "workshop", tickets=2)
     assert party.status is RegistrationStatus.WAITLISTED
-    await owner.decide(owner.envelope(ChooseAddOn(first.id, first.seats[0].number, "workshop"), event))
+    await owner.decide(owner.envelope(ChooseAddOn(first.id, first.items[0].number, "workshop"), event))
     before = owner.state.events[event]
     after = await load_event(ledger.adapter, event)
     assert before is not None
@@ -106,8 +106,8 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
     # The second order's workshop fills its waitlist of one, so the third order's workshop is "full".
     assert await statuses() == [*["confirmed"] * 5, "addon_waiting", "waitlisted", "full"]
     await owner.decide(
-        owner.envelope(Cancel(first.id, seat=3), event),
-        owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), seat=2), event),
+        owner.envelope(Cancel(first.id, ticket_number=3), event),
+        owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), ticket_number=2), event),
     )
     assert await statuses() == [
         *("confirmed", "passed_on", "cancelled", "confirmed"),
@@ -125,7 +125,7 @@ async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderT
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner", person="anna", tickets=2)
     people = (await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))).people
-    assert people == {(event, "anna"): Person(registrations=1, seats=2)}
+    assert people == {(event, "anna"): Person(registrations=1, ticket_count=2)}
 
 
 async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
@@ -137,7 +137,7 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     clock.ms = owner.now_ms + 30_000  # the commit happens 30 s after the request
     registrations = [await register_with_addons(owner, event) for _ in range(2)]
     chosen = [
-        owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+        owner.envelope(ChooseAddOn(registration.id, registration.items[0].number, "dinner"), event)
         for registration in registrations
     ]
     unpaid, paid = (await owner.decide(*chosen)).registrations
@@ -175,7 +175,7 @@ async def test_held_addon_is_due_when_its_event_ends_early(
     clock.ms = owner.now_ms
     registration = await register_with_addons(owner, event)
     await owner.decide(
-        owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+        owner.envelope(ChooseAddOn(registration.id, registration.items[0].number, "dinner"), event)
     )
     earlier_spec = conference(payment=payment, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
     await owner.decide(owner.envelope(ChangeEvent(earlier_spec, if_version=2), event))
@@ -193,10 +193,10 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     event = await owner.create(conference())
     first = await register_with_addons(owner, event, "workshop", person="anna", tickets=2)
     changes = await owner.decide(
-        owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), seat=1), event)
+        owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), ticket_number=1), event)
     )
     (received,) = await ledger.adapter.registrations(Filter(event, person="berta"), after=-1, limit=10)
-    assert [ticket.category for ticket in received.seats] == ["std", "workshop"]
+    assert [ticket.ticket_type for ticket in received.items] == ["std", "workshop"]
     assert received.id != first.id
     assert [
         registration.id
@@ -207,8 +207,8 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     needs = RequiredKeys(people={(event, "anna"), (event, "berta")})
     people = (await ledger.adapter.load(0, needs)).people
     assert people == {
-        (event, "anna"): Person(registrations=1, seats=1),
-        (event, "berta"): Person(registrations=1, seats=1),
+        (event, "anna"): Person(registrations=1, ticket_count=1),
+        (event, "berta"): Person(registrations=1, ticket_count=1),
     }
     ((decision, fact),) = await ledger.adapter.history(event, "berta", after=-1, limit=10)
     assert (decision.subject, decision) == (received.id, changes.decisions[0])
@@ -248,7 +248,7 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
     }
     for name in ("paid", "refund"):
         await owner.decide(owner.envelope(RecordPayment(ids[name], name, amount_minor=500), event))
-    await owner.decide(owner.envelope(Cancel(ids["refund"], seat=7), event))
+    await owner.decide(owner.envelope(Cancel(ids["refund"], ticket_number=7), event))
 
     async def search(limit: int = 10, after: str = "", **filters: Any) -> list[str]:
         after_arrival = -1
@@ -266,16 +266,16 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
     assert await search(payments=due) == ["due", "waits"]
     assert await search(payments=due | owed, limit=2) == ["due", "refund"]
     assert await search(payments=due | owed, after="refund") == ["waits"]
-    assert await search(category="dinner") == ["paid", "waits", "later"]
-    assert await search(category="dinner", payments=due) == ["waits"]
-    assert await search(category="std", limit=2, after="due") == ["paid", "refund"]
+    assert await search(ticket_type="dinner") == ["paid", "waits", "later"]
+    assert await search(ticket_type="dinner", payments=due) == ["waits"]
+    assert await search(ticket_type="std", limit=2, after="due") == ["paid", "refund"]
     waitlisted = frozenset({RegistrationStatus.WAITLISTED})
-    assert await search(category="dinner", statuses=waitlisted) == ["later"]
+    assert await search(ticket_type="dinner", statuses=waitlisted) == ["later"]
     assert await search(waiting_addons=True) == ["waits"]
     assert await search(waiting_addons=True, statuses=waitlisted) == []
     assert await search(waiting_addons=True, after="waits") == []
-    assert await search(category="dinner", person="paid") == ["paid"]
-    assert await search(category="workshop", person="paid") == []
+    assert await search(ticket_type="dinner", person="paid") == ["paid"]
+    assert await search(ticket_type="workshop", person="paid") == []
 
 
 async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[LedgerAdapter]):
@@ -310,7 +310,7 @@ async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[Le
     assert second.status is RegistrationStatus.WAITLISTED
     assert await search("gina") == [first.id, second.id]
     await owner.decide(
-        owner.envelope(Transfer(second.id, "hugo", dummy_payload("cmd_h"), second.seats[1].number), event)
+        owner.envelope(Transfer(second.id, "hugo", dummy_payload("cmd_h"), second.items[1].number), event)
     )
     assert (await search("gina"), await search("hugo")) == ([first.id], [second.id])
 
@@ -328,7 +328,7 @@ async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the
     refused = [with_guest(owner, event, "anna", guest, tickets=4) for guest in ("hugo", "ines")]
     await owner.decide(accepted, *refused)
     keys = {
-        envelope.id: [envelope.box.key_id, envelope.body.guests[-1].box.key_id]  # type: ignore[union-attr, index]  # a Register
+        envelope.id: [envelope.payload.key_id, envelope.body.guests[-1].payload.key_id]  # type: ignore[union-attr, index]  # a Register
         for envelope in (accepted, *refused)
     }
     first, second = [

@@ -107,19 +107,19 @@ async def _order(platform: RemotePlatform, event: str, number: int) -> dict[str,
     """Place an order for one to four people. From number 70 on, every fifth order stays unpaid."""
     name = f"{FIRST_NAMES[number % len(FIRST_NAMES)]} {SURNAMES[number % len(SURNAMES)]}"
     group = ("regular", "regular", "reduced", "child")[: 1 + number % 4]
-    seats: list[dict[str, Any]] = [
-        {"category": category, "answers": {"food": list(FOODS)[(number + index) % 7 % len(FOODS)]}}
-        for index, category in enumerate(group)
+    tickets: list[dict[str, Any]] = [
+        {"category": ticket_type, "answers": {"food": list(FOODS)[(number + index) % 7 % len(FOODS)]}}
+        for index, ticket_type in enumerate(group)
     ]
-    for index, seat in enumerate(seats[1:], start=1):
-        seat["attendee"] = {
+    for index, ticket in enumerate(tickets[1:], start=1):
+        ticket["attendee"] = {
             "name": f"{FIRST_NAMES[(number + 5 * index) % len(FIRST_NAMES)]} {name.split()[1]}"
         }
     contact = {"name": name, "email": _address(name), "locale": "en"}
-    order = await platform.register_guest(event, name, *seats, contact=contact, payment="transfer")
+    order = await platform.register_guest(event, name, *tickets, contact=contact, payment="transfer")
     if number < 70 or number % 5:
         payment = {
-            "amount_minor": sum(PRICES_EUR[category] for category in group) * 100,
+            "amount_minor": sum(PRICES_EUR[ticket_type] for ticket_type in group) * 100,
             "source": "transfer",
         }
         await platform.post_action(order["id"], "payments", payment, who=ORGANIZER)

@@ -119,13 +119,13 @@ class Sale:
     def _change(self, site: Site, order: shop.Order) -> None:
         choose = self.random.choice
         self.change_count += 1
-        seat = {"seat": order.seat}
+        ticket = {"seat": order.ticket_number}
         changes: list[tuple[str, str, Any]] = [
             ("POST", "/cancel", {}),
-            ("POST", "/cancel", seat),
-            ("POST", "/move", seat | {"category": choose(["std", "vip"])}),
-            ("POST", "/addons", seat | {"category": "meal"}),
-            ("POST", "/transfer", {"contact": shop.contact(choose(NAMES))} | choose([{}, seat])),
+            ("POST", "/cancel", ticket),
+            ("POST", "/move", ticket | {"category": choose(["std", "vip"])}),
+            ("POST", "/addons", ticket | {"category": "meal"}),
+            ("POST", "/transfer", {"contact": shop.contact(choose(NAMES))} | choose([{}, ticket])),
             ("POST", "/invoices", {"buyer": shop.COMPANY | {"street": choose(["Ring 3", "Ring 4"])}}),
             ("PATCH", "", {"contact": {"name": f"{choose(NAMES)} {self.change_count}"}}),
             ("PUT", "/refund-account", {"account_holder": "Kim Payer", "iban": shop.BUYER_IBAN}),

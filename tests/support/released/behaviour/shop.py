@@ -42,7 +42,7 @@ class Order:
 
     id: str = "refused"
     link: str = "refused"
-    seat: int = 0
+    ticket_number: int = 0
     reference: str = ""
 
     def path(self, *, public: bool = False) -> str:
@@ -63,9 +63,9 @@ def contact(name: str) -> Json:
 
 
 def register(
-    site: Site, event: str, name: str, *categories: str, public: bool = True, **fields: Any
+    site: Site, event: str, name: str, *ticket_types: str, public: bool = True, **fields: Any
 ) -> Order:
-    body = {"contact": contact(name), "seats": [{"category": key} for key in categories]} | fields
+    body = {"contact": contact(name), "seats": [{"category": key} for key in ticket_types]} | fields
     return order_of(site.api("POST", f"{event}/registrations", body, public=public))
 
 

@@ -94,7 +94,9 @@ def transfer_invoiced_ticket(site: Site) -> None:
     )
     site.api("POST", f"{order.path()}/payments", {"amount_minor": 8000})
     site.api("POST", f"{order.path()}/invoices", {"buyer": shop.COMPANY})
-    site.api("POST", f"{order.path()}/transfer", {"seat": order.seat, "contact": shop.contact("Gus")})
+    site.api(
+        "POST", f"{order.path()}/transfer", {"seat": order.ticket_number, "contact": shop.contact("Gus")}
+    )
 
 
 def correct_invoice(site: Site) -> None:

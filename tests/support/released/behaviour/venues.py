@@ -42,8 +42,8 @@ def change_seats(site: Site) -> None:
     event, ada, party = (site.memory.notes[name] for name in ("event", "ada", "party"))
     site.api("POST", f"{party.path(public=True)}/cancel", {}, public=True)
     for seat in ("Stalls/B/1", "Stalls/B/3", "Stalls/Z/9"):
-        site.api("POST", f"{ada.path()}/spots", {"seats": [{"seat": ada.seat, "spot": seat}]})
-    site.api("POST", f"{ada.path()}/transfer", {"seat": ada.seat, "contact": shop.contact("Gus")})
+        site.api("POST", f"{ada.path()}/spots", {"seats": [{"seat": ada.ticket_number, "spot": seat}]})
+    site.api("POST", f"{ada.path()}/transfer", {"seat": ada.ticket_number, "contact": shop.contact("Gus")})
     site.api("GET", f"{event}/spots", public=True)
     shop.read_everything(site)
 
@@ -61,7 +61,7 @@ def book_slots(site: Site) -> None:
 def change_slots(site: Site) -> None:
     """A visitor frees a slot by moving, and the organizer cancels a booked slot."""
     event, ada = site.memory.notes["event"], site.memory.notes["Ada"]
-    move = {"seat": ada.seat, "category": "meal", "slot": "meal/2"}
+    move = {"seat": ada.ticket_number, "category": "meal", "slot": "meal/2"}
     site.api("POST", f"{ada.path(public=True)}/move", move, public=True)
     site.api("POST", f"{event}/slots/cancel", {"slots": ["meal/3"]})
     site.api("GET", f"{event}/slots", public=True)
@@ -95,8 +95,8 @@ def sell_at_box_office(site: Site) -> None:
     site.use_new_key("door")
     event = site.memory.notes["event"] = shop.open_event(site)
 
-    def sell(scan_id: str, *categories: str, **fields: Any) -> shop.Json:
-        basket = {"scan_id": scan_id, "seats": [{"category": key} for key in categories]} | fields
+    def sell(scan_id: str, *ticket_types: str, **fields: Any) -> shop.Json:
+        basket = {"scan_id": scan_id, "seats": [{"category": key} for key in ticket_types]} | fields
         return site.api("POST", f"{event}/door-sales", basket)
 
     sell("sale-in-cash", "std", paid_by="at_door", check_in=True)

@@ -38,8 +38,8 @@ MUTANTS = (
         "without approval",
         Patch(
             "veltrix.domain.rules.registering",
-            "needs_approval_for(body.categories)",
-            "needs_approval_for(body.categories[:1])",
+            "needs_approval_for(body.ticket_types)",
+            "needs_approval_for(body.ticket_types[:1])",
         ),
         faults=HARMLESS_FAULTS,
     ),
@@ -196,7 +196,7 @@ MUTANTS = (
         "nobody exceeds the limit on unpaid seats",
         "unpaid tickets",
         Patch(_ADMISSION, "if spec.unpaid_limit is None or added_tickets <= 0:", "if True:"),
-        Patch(_ADMISSION, "or unpaid + added_tickets <= spec.seats_per_registration", "or True"),
+        Patch(_ADMISSION, "or unpaid + added_tickets <= spec.tickets_per_registration", "or True"),
         faults=HARMLESS_FAULTS,
     ),
 )

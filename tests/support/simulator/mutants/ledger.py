@@ -183,8 +183,8 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                "state = EventState(row.event, pools, row.next_seat, dict(row.code_uses))",
-                "state = EventState(row.event, pools, max(1, row.next_seat - 1), dict(row.code_uses))",
+                "EventState(row.event, pools, row.next_ticket_number,",
+                "EventState(row.event, pools, max(1, row.next_ticket_number - 1),",
             ),
         ),
         complaint="seat .* belongs to",

@@ -131,7 +131,7 @@ MUTANTS = (
     Mutant(
         "the contact is erased with a guest",
         "an erasure covers the person, and nobody else",
-        (Patch(_PAYLOADS, "guest.box, guest.person", "envelope.box, guest.person"),),
+        (Patch(_PAYLOADS, "guest.payload, guest.person", "envelope.payload, guest.person"),),
         features=("guests",),
         complaint="was not erased",
         faults=HARMLESS_FAULTS,

@@ -363,9 +363,9 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.domain.money.allocation",
-                "if position.pot is Pot.UNDECIDED and position.seat in books.rates:\n"
+                "if position.pot is Pot.UNDECIDED and position.ticket_number in books.rates:\n"
                 "                undecided[position.claim] += amount_minor\n",
-                "if position.pot in (Pot.UNDECIDED, Pot.OWED) and position.seat in books.rates:\n"
+                "if position.pot in (Pot.UNDECIDED, Pot.OWED) and position.ticket_number in books.rates:\n"
                 "                undecided[position.claim._replace(pot=Pot.UNDECIDED)] += amount_minor\n",
             ),
         ),

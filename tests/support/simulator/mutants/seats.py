@@ -29,7 +29,7 @@ MUTANTS = (
         "a new owner forgets the taken spots",
         "no spot has two tickets",
         "has two tickets",
-        Patch("veltrix.adapters.memory.ledger", "self._tables.spots.get(event_id, ())", "()"),
+        Patch("veltrix.adapters.memory.ledger", "self._tables.seats.get(event_id, ())", "()"),
         _NO_CONSTRAINT,
     ),
     _mutant(
@@ -44,8 +44,8 @@ MUTANTS = (
         "unasked",
         Patch(
             "veltrix.domain.rules.seats.assigning",
-            "elif previous and previous.spot",
-            "elif False and previous.spot",
+            "elif previous and previous.seat",
+            "elif False and previous.seat",
         ),
     ),
     _mutant(

@@ -52,11 +52,11 @@ MUTANTS = (
         complaint="a refused swap moved a seat",
         patch=Patch(
             _CHANGING,
-            "            return moved\n        after.seats =",
+            "            return moved\n        after.items =",
             "            facts = [context.fact(FactKind.REGISTRATION_MOVED, after)]"
-            " * (number != body.seat)\n"
+            " * (number != body.ticket_number)\n"
             "            return StepResult(facts, moved.refusal, moved.detail)\n"
-            "        after.seats =",
+            "        after.items =",
         ),
     ),
 )

@@ -11,7 +11,6 @@ import asyncio
 import json
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +42,7 @@ from veltrix.adapters.postgres.roles import PROCESSING, REGISTRATION
 from veltrix.adapters.postgres.server import SLOW_CALL_S
 from veltrix.adapters.postgres.tables import PostgresTables
 from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.domain.values import replace
 from veltrix.lab.cluster.tools import Tools
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term

@@ -11,7 +11,6 @@ import lzma
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import asyncpg
 import pytest
@@ -26,6 +25,7 @@ from veltrix.adapters.postgres.roles import AUDIT, OWNER, REGISTRATION
 from veltrix.adapters.postgres.schema import examine_schema
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import encode_spec
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.event_query import EventQuery

@@ -7,7 +7,6 @@ rendering fails or is too slow, the mail gets a download link, represented by an
 """
 
 import asyncio
-from dataclasses import replace
 from io import BytesIO
 
 from tests.support.invoices.attachments import invoice_attachments, wait_for_attachments
@@ -26,6 +25,7 @@ from tests.support.series.date_changes import link_of
 from tests.support.series.priced_series import accepted, change_event
 from veltrix.adapters.isolation import Processes
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.values import replace
 from veltrix.features.invoices import attachments
 from veltrix.features.invoices.content import read_texts
 from veltrix.ports.errors import Unavailable

@@ -64,7 +64,7 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
         assert attachment.content == original_pdf
 
         await platform.service.features.invoices.keys.destroy(
-            cached_event, registration.invoices[0].box.key_id
+            cached_event, registration.invoices[0].payload.key_id
         )
         await set_branding(platform, "#111111")
         assert (await platform.public.get(logo)).status_code == 404

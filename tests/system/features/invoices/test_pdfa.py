@@ -1,7 +1,6 @@
 """Validates invoices as PDF/A-3b with veraPDF."""
 
 import subprocess
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -10,6 +9,7 @@ from msgspec import structs
 from tests.support.invoices.random_invoices import NAMES_BY_SCRIPT, any_invoice
 from tests.support.paths import SUPPORT
 from tests.support.programs import installed, program
+from veltrix.domain.values import replace
 from veltrix.features.invoices.branding import branding_template_data
 from veltrix.features.invoices.content import InvoiceParty
 from veltrix.features.invoices.layout import render_input_of

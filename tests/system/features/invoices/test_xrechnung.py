@@ -5,7 +5,6 @@ The samples use the German VAT rates of 19% and 7%.
 """
 
 import zipfile
-from dataclasses import replace
 from random import Random
 
 import facturx
@@ -22,6 +21,7 @@ from tests.support.invoices.electronic import (
 )
 from tests.support.invoices.random_invoices import any_invoice
 from tests.support.programs import installed
+from veltrix.domain.values import replace
 from veltrix.features.invoices.branding import branding_template_data
 from veltrix.features.invoices.content import InvoiceParty, Profile
 from veltrix.features.invoices.layout import electronic_of, render_input_of

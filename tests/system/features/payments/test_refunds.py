@@ -14,7 +14,7 @@ from tests.support.serving import served
 async def test_amounts_do_not_wrap_on_a_narrow_phone(tmp_path):
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event), served(platform) as url:
         _, link, _ = await buy_online(platform, provider, event, "Ada", 2)
-        await cancel_as_attendee(platform, link, seat=2)
+        await cancel_as_attendee(platform, link, ticket_number=2)
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?all=1")

@@ -59,7 +59,7 @@ async def test_preview_has_one_badge_per_person_despite_several_tickets():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         body = {"kind": "badges", "design": {"badges": {"codes": True}}}
         for name, badges in (("Ada", 1), ("Bo", 2)):
-            assert (await platform.register(event, order_body(name, seats=2))).status_code == 201
+            assert (await platform.register(event, order_body(name, tickets=2))).status_code == 201
             preview = await platform.organizer.post(f"/v1/events/{event}/print-preview", json=body)
             assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(preview.content)))) == badges
 

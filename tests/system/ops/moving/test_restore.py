@@ -13,7 +13,6 @@ import json
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
-from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -43,6 +42,7 @@ from veltrix.app.saved_settings import SavedSettings
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, ErasePerson, OpenEvent, Register
 from veltrix.domain.identifiers import command_id, first_offset
 from veltrix.domain.orders.registration import EncryptedPayload
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Person, encrypt_person
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.lab.cluster import etcd as etcd_engine
@@ -84,7 +84,7 @@ class EngineClients:
         now_ms = SystemClock().now_ms()
         envelope = Envelope(envelope_id, ORGANIZER, event, body, Actor.ORGANIZER, now_ms, "f")
         if isinstance(body, Register):
-            keys = await (await self.vault("veltrix_registration")).keys([key_id := body.box.key_id])
+            keys = await (await self.vault("veltrix_registration")).keys([key_id := body.payload.key_id])
             payload = encrypt_person(
                 Person(body.person, "", "en"),
                 key=keys[key_id],
@@ -94,7 +94,7 @@ class EngineClients:
                 key_id=key_id,
                 form_version=1,
             )
-            envelope = replace(envelope, body=replace(body, box=payload))
+            envelope = replace(envelope, body=replace(body, payload=payload))
         self.last_offset = (await self.log.append(0, Record(encode_command(envelope)))).offset
         return self.last_offset
 

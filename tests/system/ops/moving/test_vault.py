@@ -41,7 +41,7 @@ async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
     assert (await platform.run("vault", "recover", "--from", str(tmp_path / "backups")))[0] == 2
     await platform.stop()
     vault = await SqliteVault.open(platform.directory / "vault.db")
-    await vault.destroy([invoice.box.key_id])
+    await vault.destroy([invoice.payload.key_id])
     await vault.close()
     code, output = await platform.run("audit")
     assert code == 1 and "PASS" not in output and "1 unreadable" in output
@@ -65,7 +65,7 @@ async def test_an_invoice_but_no_person_is_recovered_in_a_cluster(platform, clus
     vault = cluster.config.postgres.vault_database
     await cluster.sql(f"CREATE DATABASE {vault}_old TEMPLATE {vault}")
     try:
-        for payload in (registration.box, registration.invoices[0].box):
+        for payload in (registration.payload, registration.invoices[0].payload):
             key_id = UUID(payload.key_id.removeprefix("key_"))
             await cluster.sql(f"DELETE FROM vault.keys WHERE id = '{key_id}'", vault=True)
         code, output, _ = await cluster.veltrix("audit", "--json")

@@ -175,7 +175,7 @@ async def test_lost_tickets_and_references_belong_to_nobody(site):
     for name in ("Ada", "Bo", "Cy"):
         async with site.running():
             buyer = await RefundFileClient(site, event).create_paid_order(name, IBAN)
-            ticket = links_signer(site.config).ticket(event, buyer["seats"][0]["number"], holder=1)
+            ticket = links_signer(site.config).ticket_code(event, buyer["seats"][0]["number"], holder=1)
             buyers.append((buyer["payment"]["reference"], ticket))
         await site.restore()
     assert [len(set(values)) for values in zip(*buyers, strict=True)] == [3, 3]

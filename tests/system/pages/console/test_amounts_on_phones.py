@@ -13,7 +13,7 @@ RIGHTMOST_NUMBER = """Math.max(
 
 @pytest.mark.parametrize("page", ["reports", "people/{order}"])
 async def test_all_amounts_of_a_conference_are_on_the_screen(tab, page):
-    taxed = [category | {"tax_percent": 19} for category in SUMMIT["categories"]]
+    taxed = [ticket_type | {"tax_percent": 19} for ticket_type in SUMMIT["categories"]]
     async with served_console() as (platform, url, sign_in_link):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         event = await platform.open_event(**SUMMIT | {"categories": taxed})

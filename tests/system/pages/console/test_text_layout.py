@@ -80,7 +80,7 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab, full):
             await create_and_open(platform, member, form)
             for form in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
         ]
-        order = (await platform.register(theatre["id"], order_body(category="regular"))).json()["link"]
+        order = (await platform.register(theatre["id"], order_body(ticket_type="regular"))).json()["link"]
         course = await create_weekly_series(platform, rule="FREQ=MONTHLY;COUNT=12", only_together=True)
         public_paths = [
             f"/e/acme/{course}",  # has a tile with each month's name

@@ -339,7 +339,7 @@ async def test_group_order_is_repriced_when_the_early_bird_ticket_sells_out(tmp_
             assert await tab.run(TOTAL) == "€55.00"
             await tab.follow("Continue")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await platform.register(event, order_body("Eve", category="early"))
+            await platform.register(event, order_body("Eve", ticket_type="early"))
             await tab.follow("Buy now")
             assert await tab.run(TOTAL) == "€60.00"
             await tab.follow("Buy now")

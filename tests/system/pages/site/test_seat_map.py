@@ -84,9 +84,9 @@ async def test_party_is_seated_next_to_its_wheelchair_space(tab):
     The arrow buttons move only the ordinary seats.
     """
     async with served_console() as (platform, url, _):
-        categories = [{"key": "std", "pools": ["main"]}, {"key": "space", "pools": ["wheelchair"]}]
+        ticket_types = [{"key": "std", "pools": ["main"]}, {"key": "space", "pools": ["wheelchair"]}]
         hall = "[main]\nA: 1w 2c 3-8\nB: 1-8\nC: 1-6 7c 8w"
-        event = await platform.open_event(hall=hall, choose_spots=True, categories=categories)
+        event = await platform.open_event(hall=hall, choose_spots=True, categories=ticket_types)
         await tab.emulate(width=320, dark=False, language="en")
         await tab.open(f"{url}/e/{event}?step=details&n.std=2&n.space=1")
         await tab.follow("Choose seats")

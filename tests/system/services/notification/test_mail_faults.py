@@ -7,7 +7,6 @@ mails and attempts to send them.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from email import message_from_bytes
 
 import pytest
@@ -16,6 +15,7 @@ from tests.support.notification.harness import NotificationHarness, event_spec
 from tests.support.notification.mail_faults import mailing, run_retries
 from tests.support.notification.mail_server import MailServer
 from veltrix.domain.events.event import PoolSpec
+from veltrix.domain.values import replace
 from veltrix.ports.notification.notices import NoticeStatus
 
 

@@ -16,7 +16,6 @@ older ones, so a server that has not yet noticed its successor cannot damage the
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from hashlib import sha256
 from typing import Final
 
@@ -27,6 +26,7 @@ from veltrix.adapters.sqlite.litestream.manifest import LOG, read_manifest
 from veltrix.adapters.sqlite.litestream.program import VERSION, Litestream, ReplicatedFile, installed_version
 from veltrix.adapters.sqlite.litestream.state import Claim, Session, Status
 from veltrix.adapters.sqlite.litestream.storage import Storage
+from veltrix.domain.values import replace
 from veltrix.ports.errors import Mismatch, Unavailable
 
 GENERATIONS: Final = "generations"

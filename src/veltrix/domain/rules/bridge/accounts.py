@@ -14,11 +14,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
-from msgspec.structs import replace as replace_fields
 
 from veltrix.domain.accounts.account import (
     Account,
@@ -46,6 +44,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.rules.legacy import methods, payers, refunds
+from veltrix.domain.values import replace
 
 _SHARED_ID_PREFIX_LENGTH: Final = len(REGISTRATION) + 16
 """The length of the id prefix that a transferred ticket's registration shares with the original one."""
@@ -57,7 +56,7 @@ def account_of(spec: EventSpec, registration: Registration) -> Account:
     """The account of any registration; an empty one if it costs nothing and has no money."""
     if registration.account is not UNSET:
         return registration.account
-    return derive_account(registration, lambda ticket: rates_of(spec.ticket_type(ticket.category)))
+    return derive_account(registration, lambda ticket: rates_of(spec.ticket_type(ticket.ticket_type)))
 
 
 def derive_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
@@ -71,7 +70,7 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
     charged_order_id = charged_order(registration)
     charges = []
     total_minor = 0
-    for ticket in registration.seats:
+    for ticket in registration.items:
         if ticket.kept_minor or ticket.held_until_ms is not None:
             return None  # the ticket has a cancellation fee, or a payment deadline of its own
         if ticket.price_minor and is_charged(registration, ticket):
@@ -81,7 +80,7 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
                     charged_order_id,
                     Pot.PRICE,
                     ticket.price_minor,
-                    ticket.category,
+                    ticket.ticket_type,
                     rates(ticket),
                 )
             )
@@ -107,7 +106,12 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
     )
     funds = [
         Funds(
-            received_id, Pot.PRICE, charge.seat, charged_order_id, refund="", amount_minor=charge.amount_minor
+            received_id,
+            Pot.PRICE,
+            charge.ticket_number,
+            charged_order_id,
+            refund="",
+            amount_minor=charge.amount_minor,
         )
         for charge in charges
     ]
@@ -118,8 +122,8 @@ def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) 
     """Derive the account in the general case, with fees, refunds and any number of payments."""
     books = Bookkeeper(Account(order_of(registration)))
     charged_order_id = charged_order(registration)
-    for ticket in registration.seats:
-        books.rates[ticket.number] = ticket.category, rates(ticket)
+    for ticket in registration.items:
+        books.rates[ticket.number] = ticket.ticket_type, rates(ticket)
         if is_charged(registration, ticket):
             books.charge(Claim(ticket.number, charged_order_id, Pot.PRICE), ticket.price_minor)
         books.charge(Claim(ticket.number, charged_order_id, Pot.FEE), ticket.fee_minor)
@@ -151,11 +155,11 @@ def open_account(spec: EventSpec, before: Registration, after: Registration) -> 
             open_checkout = replace(open_checkout, of_giver=UNSET, payer=previous_order(before))
         after.payment = replace(after.payment, money=UNSET, returned=UNSET, opened=open_checkout)
     promised_refunds = unrecorded_promises(spec, before) if has_money else {}
-    after.seats = tuple(
+    after.items = tuple(
         replace(
             ticket, paid_by=UNSET, promised_minor=promised_refunds.get(ticket.number, ticket.promised_minor)
         )
-        for ticket in after.seats
+        for ticket in after.items
     )
 
 
@@ -207,7 +211,7 @@ def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int
         return {}
     return {
         ticket.number: refunds.refund_minor(ticket.price_minor, percent, ticket.currency)
-        for ticket in registration.seats
+        for ticket in registration.items
         if is_undecided(registration, ticket) and ticket.promised_minor is UNSET
     }
 
@@ -253,7 +257,7 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
         parts = (
             *existing_parts,
             *(
-                Funds(payment, Pot.OWED, seat=0, order=order, refund="", amount_minor=minor)
+                Funds(payment, Pot.OWED, ticket_number=0, order=order, refund="", amount_minor=minor)
                 for payment, minor in refunded.items()
             ),
         )
@@ -284,7 +288,7 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
                 part.day or "",
                 received[derived_id],
             )
-            books.payments[derived_id] = replace_fields(books.payments.get(derived_id, payment), payer=payer)
+            books.payments[derived_id] = replace(books.payments.get(derived_id, payment), payer=payer)
     return balances
 
 
@@ -304,11 +308,11 @@ def _split_excess(registration: Registration, balances: Counter[str]) -> tuple[C
     # Find what is refunded even if the organizer keeps as much of each price as is allowed.
     must_refund = Counter[str]()
     if registration.status is not RegistrationStatus.EXPIRED:
-        retainable = [_retainable_price_minor(ticket) for ticket in registration.seats]
+        retainable = [_retainable_price_minor(ticket) for ticket in registration.items]
         must_refund = _sum_by_payment(registration, payers.shares(registration, retainable))
     # Simulate the decision to keep the rest. The fees that it would add are the undecided total.
     tickets_before_and_after = zip(
-        registration.seats, refunds.with_rest_kept(registration, promised=0), strict=True
+        registration.items, refunds.with_rest_kept(registration, promised=0), strict=True
     )
     undecided_minor = sum(
         after.kept_minor or 0 for before, after in tickets_before_and_after if after is not before
@@ -337,19 +341,22 @@ def _allocate_payments(
 
     Money that is left over is added to `owed`.
     """
-    tickets = {ticket.number: ticket for ticket in registration.seats}
+    tickets = {ticket.number: ticket for ticket in registration.items}
     unpaid = Counter(books.charges)
     # A claim identifies a charge. Add-ons that are still held for payment come last.
-    claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
+    claims = sorted(
+        unpaid,
+        key=lambda claim: (tickets[claim.ticket_number].held_until_ms is not None, claim.ticket_number),
+    )
 
     def pay(claim: Claim, available: list[tuple[str, int]]) -> None:
         for payment, part_minor in take_in_order(unpaid[claim], available):
-            books.post(Position(payment, claim.pot, claim.seat, claim.order), part_minor)
+            books.post(Position(payment, claim.pot, claim.ticket_number, claim.order), part_minor)
             unallocated[payment] -= part_minor
             unpaid[claim] -= part_minor
 
     for claim in claims:
-        for part in payers.paid_for(tickets[claim.seat]):
+        for part in payers.paid_for(tickets[claim.ticket_number]):
             matching_payments = [
                 (paid.id, min(unallocated[paid.id], part.amount_minor))
                 for paid in books.payments.values()
@@ -371,7 +378,7 @@ def _add_refundable(
     was_sold = registration.status not in (RegistrationStatus.EXPIRED, RegistrationStatus.WAITLISTED)
     cancelled = [
         ticket
-        for ticket in reversed(registration.seats)
+        for ticket in reversed(registration.items)
         if was_sold and (ticket.kept_minor is not UNSET or is_undecided(registration, ticket))
     ]
     # The amount that can still be assigned to each ticket. Number 0 (no ticket) takes the rest.
@@ -397,7 +404,7 @@ def _add_refundable(
             for number, part_minor in take_in_order(
                 part.amount_minor, [*assignable.items(), (0, part.amount_minor)]
             ):
-                parts.append(replace_fields(part, seat=number, amount_minor=part_minor))
+                parts.append(replace(part, ticket_number=number, amount_minor=part_minor))
                 assignable[number] -= part_minor
-        books.refunds[refund.id] = replace_fields(refund, parts=tuple(parts))
+        books.refunds[refund.id] = replace(refund, parts=tuple(parts))
     add(Pot.OWED, owed, assignable.copy())

@@ -7,7 +7,6 @@ release began.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -29,6 +28,7 @@ from veltrix.domain.commands import (
     SettleAccount,
     Transfer,
 )
+from veltrix.domain.values import replace
 
 # The command types that the old rules do not know.
 _ADDED_COMMAND_TYPES: Final = (BeginRefund, EndRefund, RecordRefund, ReversePayment, SettleAccount)
@@ -61,7 +61,7 @@ def for_old_rules(command: Command) -> Command:
     if isinstance(command, CreateEvent | ChangeEvent):
         return replace(command, spec=command.spec.without_code_texts())
     if not isinstance(command, _ADDED_COMMAND_TYPES):
-        return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))  # type: ignore[arg-type] # the table names its fields
+        return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))
     # Resolving an unmatched payment with an empty id changes nothing.
     no_op = QuestionPayment(command.registration, question="", answered=True)
     if isinstance(command, SettleAccount):
@@ -81,7 +81,7 @@ def for_old_rules(command: Command) -> Command:
     if isinstance(command, RecordRefund):
         return replace(debit, accept_less=command.accept_less or UNSET, day=command.day or UNSET)
     is_online = command.source is MoneySource.PROVIDER
-    debit = replace(debit, practice=command.practice or UNSET)  # marks a test-mode payment
+    debit = replace(debit, test_mode=command.test_mode or UNSET)  # marks a test-mode payment
     if isinstance(command, BeginRefund):
         return replace(debit, accept_less=command.accept_less or UNSET) if is_online else no_op
     # Only `EndRefund` remains. An online refund that was not sent is credited back.

@@ -15,4 +15,4 @@ def lines_by_old_rules(event: Event, registration: Registration, language: str) 
     """
     # `Since.JOURNAL - 1` is version 10, the last without a bookkeeping journal.
     lines = invoicing.invoice_lines(event, registration, language, Since.JOURNAL - 1)
-    return invoicing.without_seats(lines, invoicing.passed_seats(registration))
+    return invoicing.without_tickets(lines, invoicing.passed_tickets(registration))

@@ -60,9 +60,9 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     ConfirmHold: {"mailbox": 11},
     Transfer: {"corrects": 7, "follows": 9, "order": 11, "mailbox": 11},
     CheckIn: {"list_key": 5},
-    RemoveAttendee: {"seat": 7, "order": 11},
+    RemoveAttendee: {"ticket_number": 7, "order": 11},
     RecordPayment: {
-        "accept_less": 6, "question": 6, "mistaken": 7, "moved": 7, "practice": 7, "refund_failed": 7,
+        "accept_less": 6, "question": 6, "mistaken": 7, "moved": 7, "test_mode": 7, "refund_failed": 7,
         "day": 8, "of_giver": 8,
     },
     ReturnMoney: {"told": 10},
@@ -124,7 +124,7 @@ def rules_for_refund(event: Event, percent: int | None) -> int:
 
 def _oldest_rules_for_event(spec: EventSpec) -> int:
     setting_versions = (
-        setting.since for name, setting in SETTINGS.items() if getattr(spec, name) != setting.default
+        setting.since for setting in SETTINGS.values() if getattr(spec, setting.attribute) != setting.default
     )
     return max([_oldest_rules_for_other_fields(spec), *setting_versions])
 
@@ -147,7 +147,7 @@ def _oldest_rules_for_other_fields(spec: EventSpec) -> int:
 def _uses_version_4(spec: EventSpec) -> bool:
     return (
         spec.payment is not None
-        or spec.codes_by_category
+        or spec.codes_by_ticket_type
         or bool(spec.code_batches)
         or any(code.discount or code.valid or not code.locks for code in spec.access_codes)
         or any(
@@ -160,7 +160,7 @@ def _uses_version_4(spec: EventSpec) -> bool:
             or ticket_type.hidden
             or ticket_type.after
             or ticket_type.tax_bp
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
         )
     )
 
@@ -177,8 +177,8 @@ def _uses_version_7(spec: EventSpec) -> bool:
             or ticket_type.needs_code
             or ticket_type.tax_parts
             or ticket_type.worth_minor is not None
-            or ticket_type.card is not None
-            for ticket_type in spec.categories
+            or ticket_type.pass_terms is not None
+            for ticket_type in spec.ticket_types
         )
         or (
             payment is not None

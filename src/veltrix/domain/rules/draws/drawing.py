@@ -82,7 +82,7 @@ def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
     """Return the free and taken seats of each pool that tickets use. Add-on pools are not in the proof."""
     spec = event.event.spec
     keys = {
-        key for ticket_type in spec.categories if ticket_type.addon_to is None for key in ticket_type.pools
+        key for ticket_type in spec.ticket_types if ticket_type.addon_to is None for key in ticket_type.pools
     }
     return tuple(
         DrawnPool(pool.key, event.pools[pool.key].free, event.pools[pool.key].taken)
@@ -199,7 +199,7 @@ def _decide_next(context: Context, max_entries: int) -> StepResult:
     entry_context = Context(
         context.state, event, context.envelope, turn.arrival, context.now_ms, by_registrant=False
     )
-    needed_seats = event.need_of(tuple(ticket.category for ticket in after.tickets()))
+    needed_seats = event.need_of(tuple(ticket.ticket_type for ticket in after.tickets()))
     outcome = entry.outcome
     # A verifiable draw uses the capacities frozen at closing, so that anybody can recompute the winners.
     if progress.pools and entry.listed:

@@ -127,10 +127,10 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
 
 def _locked_fields(registration: Registration) -> tuple[object, ...]:
     """Return the fields that are locked once entries close: the entrant and the tickets, but not payments."""
-    # `box` is encrypted personal data, `person` the hash of the address, and `holder` rises with a transfer.
-    tickets = [(ticket.category, ticket.box) for ticket in registration.active_tickets()]
-    return registration.person, registration.holder, registration.box, tickets
+    # `person` is the hash of the address, and `holder` rises with a transfer.
+    tickets = [(ticket.ticket_type, ticket.payload) for ticket in registration.active_tickets()]
+    return registration.person, registration.holder, registration.payload, tickets
 
 
 def _ticket_types(context: Context, registration: Registration) -> tuple[str, ...]:
-    return tuple(ticket.category for ticket in context.tickets_of(registration))
+    return tuple(ticket.ticket_type for ticket in context.tickets_of(registration))

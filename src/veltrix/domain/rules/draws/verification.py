@@ -7,8 +7,6 @@ to. Each mailbox may have one entry on the draw's list.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET
 
 from veltrix.domain.commands import VerifyEntry
@@ -28,6 +26,7 @@ from veltrix.domain.rules.admission import (
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.granting import readmit, seat_or_waitlist
 from veltrix.domain.rules.lookup import find_any_registration, next_version, not_active
+from veltrix.domain.values import replace
 
 
 def verify_entry(context: Context, body: VerifyEntry) -> StepResult:
@@ -93,7 +92,7 @@ def _outdated_refusal(context: Context, registration: Registration) -> StepResul
         code = ticket_code(context, registration, ticket)
         if code is None and ticket.code is not UNSET:
             return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
-        if refusal := ticket_type_refusal(context, ticket.category, code):
+        if refusal := ticket_type_refusal(context, ticket.ticket_type, code):
             return refusal
     return None
 

@@ -7,12 +7,12 @@ a batch are bits, 48 to a number, because the counters are written with every re
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.rules.legacy import methods
+from veltrix.domain.values import replace
 
 _BITS: Final = 48
 
@@ -31,23 +31,23 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     return None
 
 
-def price_with(code: AccessCode | None, category: TicketType) -> int:
-    """The price of a category in minor units, reduced if the code is for it."""
-    if code is None or code.discount is None or not code.applies_to((category.key,)):
-        return category.price_minor
-    return methods.applied(code.discount, category.price_minor)
+def price_with(code: AccessCode | None, ticket_type: TicketType) -> int:
+    """The price of a ticket type in minor units, reduced if the code is for it."""
+    if code is None or code.discount is None or not code.applies_to((ticket_type.key,)):
+        return ticket_type.price_minor
+    return methods.applied(code.discount, ticket_type.price_minor)
 
 
 def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
     """The price of each ticket and add-on that is asked for, in minor units."""
     code = None if body.access_code is None else find_code(spec, body.access_code)
-    addons = [each.category for each in body.addons or ()]
-    chosen = [*(body.prices or ()), *[None] * (len(body.categories) + len(addons))]
-    found = [spec.ticket_type(key) for key in (*body.categories, *addons)]
+    addons = [each.ticket_type for each in body.addons or ()]
+    chosen = [*(body.prices or ()), *[None] * (len(body.ticket_types) + len(addons))]
+    found = [spec.ticket_type(key) for key in (*body.ticket_types, *addons)]
     return [
-        price_with(code, category) if price_minor is None else price_minor
-        for category, price_minor in zip(found, chosen, strict=False)
-        if category is not None
+        price_with(code, ticket_type) if price_minor is None else price_minor
+        for ticket_type, price_minor in zip(found, chosen, strict=False)
+        if ticket_type is not None
     ]
 
 

@@ -82,7 +82,7 @@ def check_change(old: EventSpec, new: EventSpec, *, published: bool) -> list[Fau
     faults.extend(
         Fault("pools", "pool_missing", {"given": pool.key}) for pool in old.pools if pool.key not in pools
     )
-    for before in old.categories:
+    for before in old.ticket_types:
         after = new.ticket_type(before.key)
         if after is None:
             faults.append(Fault("categories", "category_missing", {"given": before.key}))
@@ -93,7 +93,7 @@ def check_change(old: EventSpec, new: EventSpec, *, published: bool) -> list[Fau
             faults.append(Fault(f"categories.{before.key}.addon_to", "published_fixed"))
         if after.currency != before.currency:
             faults.append(Fault(f"categories.{before.key}.currency", "published_fixed"))
-        if after.card != before.card:
+        if after.pass_terms != before.pass_terms:
             faults.append(Fault(f"categories.{before.key}.card", "published_fixed"))
     return faults
 
@@ -179,63 +179,63 @@ def _check_capacity(spec: EventSpec) -> Iterator[Fault]:
                 "outside_zero_to",
                 {"given": pool.capacity, "most": limits.CAPACITY_MAX},
             )
-    if not 1 <= len(spec.categories) <= limits.CATEGORIES_MAX:
+    if not 1 <= len(spec.ticket_types) <= limits.TICKET_TYPES_MAX:
         yield Fault(
             "categories",
             "entries_out_of_range",
-            {"count": len(spec.categories), "most": limits.CATEGORIES_MAX},
+            {"count": len(spec.ticket_types), "most": limits.TICKET_TYPES_MAX},
         )
-    if len({category.key for category in spec.categories}) != len(spec.categories):
+    if len({ticket_type.key for ticket_type in spec.ticket_types}) != len(spec.ticket_types):
         yield Fault("categories", "category_twice")
-    for category in spec.categories:
-        yield from _check_category(category, keys)
+    for ticket_type in spec.ticket_types:
+        yield from _check_ticket_type(ticket_type, keys)
 
 
-def _check_category(category: TicketType, pools: set[str]) -> Iterator[Fault]:
-    name = f"categories.{category.key}"
-    if not _KEY.fullmatch(category.key):
-        yield Fault("categories", "invalid_key", {"given": category.key})
-    yield from _check_text(f"{name}.title", category.title, limits.TEXT_MAX_CHARS)
-    if not 1 <= len(category.pools) <= limits.POOLS_PER_CATEGORY_MAX:
+def _check_ticket_type(ticket_type: TicketType, pools: set[str]) -> Iterator[Fault]:
+    name = f"categories.{ticket_type.key}"
+    if not _KEY.fullmatch(ticket_type.key):
+        yield Fault("categories", "invalid_key", {"given": ticket_type.key})
+    yield from _check_text(f"{name}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
+    if not 1 <= len(ticket_type.pools) <= limits.POOLS_PER_TICKET_TYPE_MAX:
         yield Fault(
             f"{name}.pools",
             "pools_of_category",
-            {"count": len(category.pools), "most": limits.POOLS_PER_CATEGORY_MAX},
+            {"count": len(ticket_type.pools), "most": limits.POOLS_PER_TICKET_TYPE_MAX},
         )
-    if len(set(category.pools)) != len(category.pools):
+    if len(set(ticket_type.pools)) != len(ticket_type.pools):
         yield Fault(f"{name}.pools", "pool_named_twice")
-    for pool in category.pools:
+    for pool in ticket_type.pools:
         if pool not in pools:
             yield Fault(f"{name}.pools", "no_pool", {"given": pool})
-    if not 0 <= category.price_minor <= limits.PRICE_MAX_MINOR:
-        yield Fault(f"{name}.price_minor", "price_out_of_range", {"given": category.price_minor})
-    if not _CURRENCY.fullmatch(category.currency):
-        yield Fault(f"{name}.currency", "currency_code", {"given": category.currency})
-    if category.window is not None:
-        yield from _check_window(f"{name}.window", category.window)
-    if category.card is not None:
-        yield from _check_card(f"{name}.card", category)
+    if not 0 <= ticket_type.price_minor <= limits.PRICE_MAX_MINOR:
+        yield Fault(f"{name}.price_minor", "price_out_of_range", {"given": ticket_type.price_minor})
+    if not _CURRENCY.fullmatch(ticket_type.currency):
+        yield Fault(f"{name}.currency", "currency_code", {"given": ticket_type.currency})
+    if ticket_type.window is not None:
+        yield from _check_window(f"{name}.window", ticket_type.window)
+    if ticket_type.pass_terms is not None:
+        yield from _check_pass(f"{name}.card", ticket_type)
 
 
-def _check_card(name: str, category: TicketType) -> Iterator[Fault]:
-    card = category.card
-    assert card is not None, "only cards are checked"
-    if category.addon_to is not None:
+def _check_pass(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+    pass_terms = ticket_type.pass_terms
+    assert pass_terms is not None, "only cards are checked"
+    if ticket_type.addon_to is not None:
         yield Fault(name, "no_card_addon")
-    if not 1 <= card.visits <= limits.CARD_VISITS_MAX:
+    if not 1 <= pass_terms.visits <= limits.PASS_VISITS_MAX:
         yield Fault(
             f"{name}.visits",
             "outside_one_to",
-            {"given": card.visits, "most": limits.CARD_VISITS_MAX},
+            {"given": pass_terms.visits, "most": limits.PASS_VISITS_MAX},
         )
-    if not 1 <= card.months <= limits.CARD_MONTHS_MAX:
+    if not 1 <= pass_terms.months <= limits.PASS_MONTHS_MAX:
         yield Fault(
             f"{name}.months",
             "outside_one_to",
-            {"given": card.months, "most": limits.CARD_MONTHS_MAX},
+            {"given": pass_terms.months, "most": limits.PASS_MONTHS_MAX},
         )
-    if not _KEY.fullmatch(card.ticket):
-        yield Fault(f"{name}.ticket", "invalid_key", {"given": card.ticket})
+    if not _KEY.fullmatch(pass_terms.visit_ticket_type):
+        yield Fault(f"{name}.ticket", "invalid_key", {"given": pass_terms.visit_ticket_type})
 
 
 def _check_form(form: Form) -> Iterator[Fault]:
@@ -279,14 +279,14 @@ def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
 
 
 def _check_rules(spec: EventSpec) -> Iterator[Fault]:
-    if not 1 <= spec.seats_per_registration <= limits.SEATS_PER_REGISTRATION_MAX:
+    if not 1 <= spec.tickets_per_registration <= limits.TICKETS_PER_REGISTRATION_MAX:
         yield Fault(
             "seats_per_registration",
             "outside_one_to",
-            {"given": spec.seats_per_registration, "most": limits.SEATS_PER_REGISTRATION_MAX},
+            {"given": spec.tickets_per_registration, "most": limits.TICKETS_PER_REGISTRATION_MAX},
         )
-    if spec.seats_per_person is not None and spec.seats_per_person < 1:
-        yield Fault("seats_per_person", "below_one", {"given": spec.seats_per_person})
+    if spec.tickets_per_person is not None and spec.tickets_per_person < 1:
+        yield Fault("seats_per_person", "below_one", {"given": spec.tickets_per_person})
     if spec.waitlist is not None and not 1 <= spec.waitlist.size <= limits.WAITLIST_MAX:
         yield Fault(
             "waitlist.size", "outside_one_to", {"given": spec.waitlist.size, "most": limits.WAITLIST_MAX}
@@ -304,7 +304,7 @@ def _check_rules(spec: EventSpec) -> Iterator[Fault]:
     if len({code.hash for code in spec.access_codes}) != len(spec.access_codes):
         yield Fault("access_codes", "code_twice")
     yield from _check_reminders(spec.reminders or ())
-    keys = {category.key for category in spec.categories}
+    keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for index, code in enumerate(spec.access_codes):
         if len(code.label) > limits.TEXT_MAX_CHARS:
             yield Fault(
@@ -314,34 +314,36 @@ def _check_rules(spec: EventSpec) -> Iterator[Fault]:
             )
         if code.uses is not None and code.uses < 1:
             yield Fault(f"access_codes.{index}.uses", "below_one", {"given": code.uses})
-        for key in code.categories:
+        for key in code.ticket_types:
             if key not in keys:
                 yield Fault(f"access_codes.{index}.categories", "code_category", {"given": key})
 
 
 def _check_addons(spec: EventSpec) -> Iterator[Fault]:
-    tickets = {category.key for category in spec.categories if category.addon_to is None}
-    if spec.categories and not tickets:
+    tickets = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None}
+    if spec.ticket_types and not tickets:
         yield Fault("categories", "only_addons")
-    for category in spec.categories:
-        name = f"categories.{category.key}"
-        for key in category.addon_to or ():
+    for ticket_type in spec.ticket_types:
+        name = f"categories.{ticket_type.key}"
+        for key in ticket_type.addon_to or ():
             if key not in tickets:
                 yield Fault(f"{name}.addon_to", "addon_without_ticket", {"given": key})
-        if category.group is not None:
-            if category.addon_to is None:
+        if ticket_type.group is not None:
+            if ticket_type.addon_to is None:
                 yield Fault(f"{name}.group", "group_without_addon")
-            if not _KEY.fullmatch(category.group):
-                yield Fault(f"{name}.group", "key_characters", {"given": category.group})
-        if category.after is not None and (category.after == category.key or category.after not in tickets):
-            yield Fault(f"{name}.after", "no_ticket_before", {"given": category.after})
-        if not 0 <= category.tax_bp <= 10_000:
-            yield Fault(f"{name}.tax_bp", "tax_rate", {"given": category.tax_bp})
-        yield from _check_minimum(name, category)
-        yield from _check_parts(name, category)
-        if category.summary is not None:
-            yield from _check_text(f"{name}.summary", category.summary, limits.DESCRIPTION_MAX_CHARS)
-    keys = {category.key for category in spec.categories}
+            if not _KEY.fullmatch(ticket_type.group):
+                yield Fault(f"{name}.group", "key_characters", {"given": ticket_type.group})
+        if ticket_type.after is not None and (
+            ticket_type.after == ticket_type.key or ticket_type.after not in tickets
+        ):
+            yield Fault(f"{name}.after", "no_ticket_before", {"given": ticket_type.after})
+        if not 0 <= ticket_type.tax_bp <= 10_000:
+            yield Fault(f"{name}.tax_bp", "tax_rate", {"given": ticket_type.tax_bp})
+        yield from _check_minimum(name, ticket_type)
+        yield from _check_parts(name, ticket_type)
+        if ticket_type.summary is not None:
+            yield from _check_text(f"{name}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
+    keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for question in spec.form.questions:
         name = f"form.questions.{question.key}.asked_with"
         if question.asked_with and question.scope is not QuestionScope.SEAT:
@@ -351,18 +353,18 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
                 yield Fault(name, "not_a_category", {"given": key})
 
 
-def _check_minimum(name: str, category: TicketType) -> Iterator[Fault]:
-    if category.minimum_minor is None:
+def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+    if ticket_type.minimum_minor is None:
         return
-    if category.addon_to is not None:
+    if ticket_type.addon_to is not None:
         yield Fault(f"{name}.minimum_minor", "minimum_of_addon")
-    if not 0 <= category.minimum_minor <= category.price_minor:
-        yield Fault(f"{name}.minimum_minor", "minimum_above_price", {"given": category.minimum_minor})
+    if not 0 <= ticket_type.minimum_minor <= ticket_type.price_minor:
+        yield Fault(f"{name}.minimum_minor", "minimum_above_price", {"given": ticket_type.minimum_minor})
 
 
-def _check_parts(name: str, category: TicketType) -> Iterator[Fault]:
+def _check_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
     """Parts with a tax rate of their own cost no more than the ticket."""
-    parts, most, left_minor = category.tax_parts, limits.TAX_PARTS_MAX, category.price_minor
+    parts, most, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
     if len(parts) > most:
         yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": most})
     for index, part in enumerate(parts):
@@ -375,7 +377,7 @@ def _check_parts(name: str, category: TicketType) -> Iterator[Fault]:
         left_minor -= max(0, part.price_minor)
         if not 0 <= part.rate_bp <= 10_000:
             yield Fault(f"{at}.rate_bp", "tax_rate", {"given": part.rate_bp})
-    worth_minor, most = category.worth_minor, limits.PRICE_MAX_MINOR
+    worth_minor, most = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
     if worth_minor is not None and not 0 <= worth_minor <= most:
         yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": most})
 
@@ -386,7 +388,7 @@ def _check_codes(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("code_batches", "many_entries", {"count": len(batches), "most": limits.CODE_BATCHES_MAX})
     if len({batch.batch for batch in batches}) != len(batches):
         yield Fault("code_batches", "batch_twice")
-    keys = {category.key for category in spec.categories}
+    keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for batch in batches:
         name = f"code_batches.{batch.batch}"
         if not _KEY.fullmatch(batch.batch):
@@ -397,7 +399,7 @@ def _check_codes(spec: EventSpec) -> Iterator[Fault]:
             )
         if len(batch.effect.label) > limits.TEXT_MAX_CHARS:
             yield Fault(f"{name}.label", "too_long", {"most": limits.TEXT_MAX_CHARS})
-        for key in batch.effect.categories:
+        for key in batch.effect.ticket_types:
             if key not in keys:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
         yield from _check_effect(name, batch.effect)
@@ -431,7 +433,7 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
         if not _KEY.fullmatch(each.key):
             yield Fault("check_in_lists", "key_characters", {"given": each.key})
         yield from _check_text(f"{name}.title", each.title, limits.TEXT_MAX_CHARS)
-        for key in each.categories:
+        for key in each.ticket_types:
             if spec.ticket_type(key) is None:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
         if not 0 <= each.times <= limits.CHECK_INS_PER_TICKET_MAX:
@@ -466,7 +468,7 @@ def _check_payment(spec: EventSpec) -> Iterator[Fault]:
         return
     if spec.holds is not None:
         yield Fault("holds", "holds_and_payment")
-    currencies = {category.currency for category in spec.categories if methods.may_cost(category)}
+    currencies = {ticket_type.currency for ticket_type in spec.ticket_types if methods.may_cost(ticket_type)}
     if len(currencies) > 1:
         yield Fault("payment", "one_currency", {"count": len(currencies)})
     if currencies and not any((spec.payment.at_door, spec.payment.transfer, spec.payment.online)):

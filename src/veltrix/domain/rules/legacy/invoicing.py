@@ -7,7 +7,6 @@ lines share the odd cents.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -23,6 +22,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
+from veltrix.domain.values import replace
 
 KEPT_IN_PART: Final = 8
 """The rules version from which on the invoice of a cancelled event keeps what was paid of it, also if that
@@ -37,7 +37,7 @@ KEPT_IS_WORTHLESS: Final = 9
 
 def total_of(lines: Iterable[InvoiceLine]) -> int:
     """The sum with taxes."""
-    return sum(line.price_minor * len(line.seats) for line in lines)
+    return sum(line.price_minor * len(line.ticket_numbers) for line in lines)
 
 
 def open_invoice(registration: Registration) -> Invoice | None:
@@ -46,15 +46,15 @@ def open_invoice(registration: Registration) -> Invoice | None:
     return None if last is None or last.cancels else last
 
 
-def box_of(registration: Registration) -> EncryptedPayload:
+def payload_of(registration: Registration) -> EncryptedPayload:
     """The seller, buyer and names that hold for the last of its invoices."""
-    return next(each.box for each in reversed(registration.invoices or ()) if each.box is not UNSET)
+    return next(each.payload for each in reversed(registration.invoices or ()) if each.payload is not UNSET)
 
 
 def other_lines(invoice: Invoice, found: Registration) -> tuple[InvoiceLine, ...]:
     """The lines of other dates than that of the registration which has the invoice."""
-    own = {seat.number for seat in found.seats}
-    return tuple(line for line in invoice.lines if line.seats[0] not in own)
+    own = {ticket.number for ticket in found.items}
+    return tuple(line for line in invoice.lines if line.ticket_numbers[0] not in own)
 
 
 def is_shared(found: Registration) -> bool:
@@ -71,15 +71,23 @@ def was_shared(found: Registration) -> bool:
     return bool(other_lines(last, found))
 
 
-def passed_seats(found: Registration) -> list[int]:
+def passed_tickets(found: Registration) -> list[int]:
     """The seats that were passed on, and whose lines are corrected by the registrations that they became."""
-    return [seat.number for seat in found.seats if seat.passed_on is True]
+    return [ticket.number for ticket in found.items if ticket.passed_on is True]
 
 
-def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
+def without_tickets(lines: Iterable[InvoiceLine], ticket_numbers: Collection[int]) -> tuple[InvoiceLine, ...]:
     """The lines of all other seats."""
-    rest = (replace(line, seats=tuple(seat for seat in line.seats if seat not in seats)) for line in lines)
-    return tuple(line for line in rest if line.seats)
+    rest = (
+        replace(
+            line,
+            ticket_numbers=tuple(
+                ticket_number for ticket_number in line.ticket_numbers if ticket_number not in ticket_numbers
+            ),
+        )
+        for line in lines
+    )
+    return tuple(line for line in rest if line.ticket_numbers)
 
 
 def invoice_lines(
@@ -93,24 +101,28 @@ def invoice_lines(
     single, known = list[InvoiceLine](), open_invoice(found)
     takes_place = event.status is not EventStatus.CANCELLED
     in_part = rules_version >= KEPT_IN_PART and not takes_place
-    for seat in found.seats:
-        if seat.passed_on is True and known is not None:
+    for ticket in found.items:
+        if ticket.passed_on is True and known is not None:
             single += [
-                replace(line, seats=(seat.number,)) for line in known.lines if seat.number in line.seats
+                replace(line, ticket_numbers=(ticket.number,))
+                for line in known.lines
+                if ticket.number in line.ticket_numbers
             ]
-    for seat, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
-        kept = not seat.has_place or found.status not in SEATED or in_part
-        undecided = kept and seat.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
+    for ticket, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
+        kept = not ticket.has_place or found.status not in SEATED or in_part
+        undecided = kept and ticket.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
         worthless = kept and rules_version >= KEPT_IS_WORTHLESS
-        for line in _parts(event.spec, seat, price_minor, language):
+        for line in _parts(event.spec, ticket, price_minor, language):
             worth_minor = 0 if worthless and line.worth_minor else line.worth_minor
             single.append(
                 replace(line, worth_minor=worth_minor, kept=kept or UNSET, undecided=undecided or UNSET)
             )
     lines: dict[InvoiceLine, list[int]] = {}
     for line in single:
-        lines.setdefault(replace(line, seats=()), []).extend(line.seats)
-    return tuple(replace(line, seats=tuple(sorted(seats))) for line, seats in lines.items())
+        lines.setdefault(replace(line, ticket_numbers=()), []).extend(line.ticket_numbers)
+    return tuple(
+        replace(line, ticket_numbers=tuple(sorted(ticket_numbers))) for line, ticket_numbers in lines.items()
+    )
 
 
 def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Ticket, int]]:
@@ -120,19 +132,19 @@ def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[t
     """
     if found.status is RegistrationStatus.WAITLISTED:
         return []
-    own = [seat for seat in found.seats if seat.passed_on is not True]
+    own = [ticket for ticket in found.items if ticket.passed_on is not True]
     seated = takes_place and found.status in SEATED
     charged = {
-        seat.number: seat.price_minor if seat.kept_minor is UNSET else seat.kept_minor
-        for seat in own
-        if seat.kept_minor is not UNSET or (seated and seat.has_place)
+        ticket.number: ticket.price_minor if ticket.kept_minor is UNSET else ticket.kept_minor
+        for ticket in own
+        if ticket.kept_minor is not UNSET or (seated and ticket.has_place)
     }
-    lost = [seat for seat in own if seat.number not in charged]
+    lost = [ticket for ticket in own if ticket.number not in charged]
     charged |= _undecided(found, lost, sum(charged.values()), in_part=in_part)
     return [
-        (seat, charged[seat.number])
-        for seat in own
-        if seat.number in charged and (charged[seat.number] or seat.kept_minor is UNSET)
+        (ticket, charged[ticket.number])
+        for ticket in own
+        if ticket.number in charged and (charged[ticket.number] or ticket.kept_minor is UNSET)
     ]
 
 
@@ -149,10 +161,12 @@ def _undecided(
     if invoice is None or found.payment is UNSET:
         return {}
     sold: dict[int, int] = {}
-    for seat in reversed(lost):
-        if seat.addon is UNSET or seat.addon.status is AddOnStatus.GIVEN:
-            lines = [line for line in invoice.lines if seat.number in line.seats]
-            sold[seat.number] = sum(line.price_minor for line in lines if line.category == seat.category)
+    for ticket in reversed(lost):
+        if ticket.addon is UNSET or ticket.addon.status is AddOnStatus.GIVEN:
+            lines = [line for line in invoice.lines if ticket.number in line.ticket_numbers]
+            sold[ticket.number] = sum(
+                line.price_minor for line in lines if line.ticket_type == ticket.ticket_type
+            )
     left_minor = found.payment.paid_minor - others_minor
     returned_minor = sum(each.amount_minor for each in found.payment.returned or ())
     if not in_part and left_minor + returned_minor < sum(sold.values()):
@@ -163,33 +177,42 @@ def _undecided(
     return {number: sold_minor for number, sold_minor in sold.items() if sold_minor}
 
 
-def _parts(spec: EventSpec, seat: Ticket, price_minor: int, language: str) -> list[InvoiceLine]:
+def _parts(spec: EventSpec, ticket: Ticket, price_minor: int, language: str) -> list[InvoiceLine]:
     """A seat's lines: one, or one for each part with a tax rate of its own. They add up to its price."""
-    category = spec.ticket_type(seat.category)
-    if category is None:
-        return [InvoiceLine(seat.category, seat.category, (seat.number,), price_minor)]
-    title = category.title.best(language)
-    worth_minor = UNSET if category.worth_minor is None else min(category.worth_minor, price_minor)
+    ticket_type = spec.ticket_type(ticket.ticket_type)
+    if ticket_type is None:
+        return [InvoiceLine(ticket.ticket_type, ticket.ticket_type, (ticket.number,), price_minor)]
+    title = ticket_type.title.best(language)
+    worth_minor = UNSET if ticket_type.worth_minor is None else min(ticket_type.worth_minor, price_minor)
     lines = [
         InvoiceLine(
-            f"{title} – {part.title.best(language)}", seat.category, (seat.number,), part_minor, part.rate_bp
+            f"{title} – {part.title.best(language)}",
+            ticket.ticket_type,
+            (ticket.number,),
+            part_minor,
+            part.rate_bp,
         )
-        for part, part_minor in zip(category.tax_parts, part_prices(category, price_minor), strict=True)
+        for part, part_minor in zip(ticket_type.tax_parts, part_prices(ticket_type, price_minor), strict=True)
         if part_minor
     ]
     rest_minor = price_minor - sum(line.price_minor for line in lines)
     if rest_minor or not lines:
         rest = InvoiceLine(
-            title, seat.category, (seat.number,), rest_minor, category.tax_bp, worth_minor=worth_minor
+            title,
+            ticket.ticket_type,
+            (ticket.number,),
+            rest_minor,
+            ticket_type.tax_bp,
+            worth_minor=worth_minor,
         )
         lines.insert(0, rest)
     return lines
 
 
-def part_prices(category: TicketType, price_minor: int) -> list[int]:
+def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
-    usual_minor, prices, sum_minor, before_minor = category.price_minor, list[int](), 0, 0
-    for part in category.tax_parts:
+    usual_minor, prices, sum_minor, before_minor = ticket_type.price_minor, list[int](), 0, 0
+    for part in ticket_type.tax_parts:
         sum_minor += part.price_minor
         upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
         prices.append(upto_minor - before_minor)
@@ -199,12 +222,14 @@ def part_prices(category: TicketType, price_minor: int) -> list[int]:
 
 def says_the_same(lines: Iterable[InvoiceLine], others: Iterable[InvoiceLine]) -> bool:
     """Whether the same is charged for the same seats."""
-    return _by_seat(lines) == _by_seat(others)
+    return _by_ticket(lines) == _by_ticket(others)
 
 
-def _by_seat(lines: Iterable[InvoiceLine]) -> dict[tuple[int, str], int]:
+def _by_ticket(lines: Iterable[InvoiceLine]) -> dict[tuple[int, str], int]:
     found: dict[tuple[int, str], int] = {}
     for line in lines:
-        for seat in line.seats:
-            found[seat, line.category] = found.get((seat, line.category), 0) + line.price_minor
+        for ticket_number in line.ticket_numbers:
+            found[ticket_number, line.ticket_type] = (
+                found.get((ticket_number, line.ticket_type), 0) + line.price_minor
+            )
     return found

@@ -33,14 +33,14 @@ _HOUR_MS: Final = 3_600_000
 def total_minor(registration: Registration) -> int:
     seated = registration.status in SEATED
     return sum(
-        seat.kept_minor if seat.kept_minor is not UNSET else seat.price_minor
-        for seat in registration.seats
-        if seat.kept_minor is not UNSET or (seated and seat.has_place)
+        ticket.kept_minor if ticket.kept_minor is not UNSET else ticket.price_minor
+        for ticket in registration.items
+        if ticket.kept_minor is not UNSET or (seated and ticket.has_place)
     )
 
 
 def kept_minor(registration: Registration) -> int:
-    return sum(seat.kept_minor for seat in registration.seats if seat.kept_minor is not UNSET)
+    return sum(ticket.kept_minor for ticket in registration.items if ticket.kept_minor is not UNSET)
 
 
 def payment_state(registration: Registration) -> PaymentState | None:
@@ -52,8 +52,8 @@ def payment_state(registration: Registration) -> PaymentState | None:
     return PaymentState.PAID if price_minor else None
 
 
-def is_practice(registration: Registration) -> bool:
-    return registration.payment is not UNSET and registration.payment.practice is True
+def is_test_mode(registration: Registration) -> bool:
+    return registration.payment is not UNSET and registration.payment.test_mode is True
 
 
 def passed_on(payment: Payment, paid_minor: int, money: tuple[Money, ...]) -> Payment:
@@ -62,7 +62,7 @@ def passed_on(payment: Payment, paid_minor: int, money: tuple[Money, ...]) -> Pa
         paid_minor,
         money or UNSET,
         promised=payment.promised,
-        practice=payment.practice,
+        test_mode=payment.test_mode,
         lead_ms=payment.lead_ms,
     )
 
@@ -73,11 +73,11 @@ def returns_by_transfer(payment: Payment, source: MoneySource) -> bool:
 
 
 def invoice_total_minor(invoice: Invoice) -> int:
-    return sum(line.price_minor * len(line.seats) for line in invoice.lines)
+    return sum(line.price_minor * len(line.ticket_numbers) for line in invoice.lines)
 
 
-def may_cost(category: TicketType) -> bool:
-    return bool(category.price_minor) or category.minimum_minor is not None
+def may_cost(ticket_type: TicketType) -> bool:
+    return bool(ticket_type.price_minor) or ticket_type.minimum_minor is not None
 
 
 def applied(discount: Discount, price_minor: int) -> int:

@@ -1,12 +1,11 @@
-"""Cards: tickets for several visits, which people choose later from the dates of a series.
+"""Passes: tickets for several visits, which people choose later from the dates of a series.
 
-The event that sells a card counts its visits. Each date is a registration of its own event, see `PassVisit`.
+The event that sells a pass counts its visits. Each date is a registration of its own event, see `PassVisit`.
 """
 
 from __future__ import annotations
 
 from calendar import monthrange
-from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -25,32 +24,33 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.refunds import part_minor, percent_back
+from veltrix.domain.values import replace
 
 _SATURDAY: Final = 5
 _DAYS_OF_WEEK: Final = 7
 _MONTHS: Final = 12
 
 
-def terms_of(spec: EventSpec, seat: Ticket) -> PassTerms | None:
-    """What a ticket offers as a card; None if it is none."""
-    category = spec.ticket_type(seat.category)
-    return None if category is None or seat.addon is not UNSET else category.card
+def terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
+    """What a ticket offers as a pass; None if it is none."""
+    ticket_type = spec.ticket_type(ticket.ticket_type)
+    return None if ticket_type is None or ticket.addon is not UNSET else ticket_type.pass_terms
 
 
-def cards_of(spec: EventSpec, found: Registration) -> list[PassTerms]:
-    """The cards that a registration bought, also if it does not have them any more."""
-    everything = found.seats if found.status is RegistrationStatus.CANCELLED else found.active_tickets()
-    return [terms for seat in everything if (terms := terms_of(spec, seat)) is not None]
+def passes_of(spec: EventSpec, found: Registration) -> list[PassTerms]:
+    """The passes that a registration bought, also if it does not have them any more."""
+    everything = found.items if found.status is RegistrationStatus.CANCELLED else found.active_tickets()
+    return [terms for ticket in everything if (terms := terms_of(spec, ticket)) is not None]
 
 
 def state_of(found: Registration) -> Pass:
-    """What became of the cards of a registration."""
-    return Pass() if found.card is UNSET else found.card
+    """What became of the passes of a registration."""
+    return Pass() if found.pass_state is UNSET else found.pass_state
 
 
 def visits_of(spec: EventSpec, found: Registration) -> int:
-    """How many visits the cards of a registration have in all."""
-    return max(0, sum(each.visits for each in cards_of(spec, found)) + state_of(found).more)
+    """How many visits the passes of a registration have in all."""
+    return max(0, sum(each.visits for each in passes_of(spec, found)) + state_of(found).more)
 
 
 def visits_left(spec: EventSpec, found: Registration) -> int:
@@ -59,11 +59,11 @@ def visits_left(spec: EventSpec, found: Registration) -> int:
 
 
 def valid_until_ms(spec: EventSpec, found: Registration) -> int:
-    """When the cards of a registration end: with the day so many months after they were bought."""
+    """When the passes of a registration end: with the day so many months after they were bought."""
     state = state_of(found)
     if state.until_ms is not UNSET:
         return state.until_ms
-    months = max((each.months for each in cards_of(spec, found)), default=0)
+    months = max((each.months for each in passes_of(spec, found)), default=0)
     bought = _day(found.decided_ms, spec.time_zone)
     year, month = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
     day = min(bought.day, monthrange(year, month + 1)[1])
@@ -71,9 +71,8 @@ def valid_until_ms(spec: EventSpec, found: Registration) -> int:
 
 
 def service_time(spec: EventSpec, found: Registration) -> tuple[str, str]:
-    """When somebody gets what they buy, in local time: at the event, or on the days on which a card is
-    valid."""
-    if not cards_of(spec, found):
+    """When somebody gets what they buy, in local time: at the event, or while a pass is valid."""
+    if not passes_of(spec, found):
         return spec.starts_local, spec.ends_local
     days = (found.decided_ms, valid_until_ms(spec, found) - 1)
     first, last = (_day(at_ms, spec.time_zone).isoformat() for at_ms in days)
@@ -91,7 +90,7 @@ def withdrawal_ends_ms(spec: EventSpec, found: Registration) -> int:
 
 def may_withdraw(spec: EventSpec, found: Registration, now_ms: int) -> bool:
     """Whether the law lets somebody withdraw from what they bought."""
-    bought = found.status in ACTIVE and bool(cards_of(spec, found))
+    bought = found.status in ACTIVE and bool(passes_of(spec, found))
     return bought and now_ms < withdrawal_ends_ms(spec, found)
 
 
@@ -100,17 +99,17 @@ def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Ticket, ...]
     far as it was paid."""
     used, all_visits = len(state_of(found).uses), visits_of(spec, found)
     left_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-    seats = list(found.seats)
-    for index, seat in enumerate(seats):
-        if not seat.price_minor or not seat.active:
+    tickets = list(found.items)
+    for index, ticket in enumerate(tickets):
+        if not ticket.price_minor or not ticket.active:
             continue
-        kept_minor = seat.price_minor
-        if terms_of(spec, seat) is not None:
+        kept_minor = ticket.price_minor
+        if terms_of(spec, ticket) is not None:
             unused = max(0, all_visits - used)
-            kept_minor -= part_minor(seat.price_minor, unused, max(1, all_visits), seat.currency)
+            kept_minor -= part_minor(ticket.price_minor, unused, max(1, all_visits), ticket.currency)
         kept_minor = min(left_minor, kept_minor)
-        seats[index], left_minor = replace(seat, kept_minor=kept_minor), left_minor - kept_minor
-    return tuple(seats)
+        tickets[index], left_minor = replace(ticket, kept_minor=kept_minor), left_minor - kept_minor
+    return tuple(tickets)
 
 
 def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
@@ -119,15 +118,15 @@ def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: t
     state = state_of(after)
     uses = tuple(each for each in state.uses if each.starts_ms <= now_ms or each.id in admitted)
     if uses != state.uses:
-        after.card = replace(state, uses=uses)
-    after.seats = with_visits_kept(spec, after)
+        after.pass_state = replace(state, uses=uses)
+    after.items = with_visits_kept(spec, after)
 
 
 def set_visit(visit: PassVisit, made: Registration) -> None:
     """Let a new registration be paid by a card."""
     made.visit = visit
-    for seat in made.seats:
-        seat.price_minor = 0
+    for ticket in made.items:
+        ticket.price_minor = 0
 
 
 def is_late(spec: EventSpec, found: Registration, now_ms: int) -> bool:

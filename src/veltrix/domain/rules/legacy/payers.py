@@ -7,7 +7,6 @@ does not change when another one is refunded, and they can be refunded side by s
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -15,6 +14,7 @@ from msgspec import UNSET
 from veltrix.domain.orders.registration import SEATED, Money, MoneySource, Payment, Registration, Ticket
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.refunds import part_minor
+from veltrix.domain.values import replace
 
 PAYERS_KNOWN: Final = 10
 """The rules version from which on seats know what paid for them."""
@@ -61,9 +61,9 @@ def first_of(money: Iterable[Money], amount_minor: int) -> tuple[Money, ...]:
     return tuple(kept)
 
 
-def paid_for(seat: Ticket) -> tuple[Money, ...]:
+def paid_for(ticket: Ticket) -> tuple[Money, ...]:
     """What paid for a seat's present price. If it became cheaper, the last payment is not needed."""
-    return first_of(seat.paid_by or (), seat.price_minor)
+    return first_of(ticket.paid_by or (), ticket.price_minor)
 
 
 def without_parts(payment: Payment, parts: Iterable[Money]) -> tuple[Payment, list[Money]]:
@@ -80,51 +80,51 @@ def without_parts(payment: Payment, parts: Iterable[Money]) -> tuple[Payment, li
 def with_payer(found: Registration, arrived: Money) -> tuple[Ticket, ...]:
     """The seats once this money has arrived for them. It pays for what was not paid, held add-ons last."""
     before = found.payment if found.payment is not UNSET else None
-    seats = list(found.seats)
-    places = [at for at, seat in enumerate(seats) if seat.has_place and seat.kept_minor is UNSET]
-    places.sort(key=lambda at: seats[at].held_until_ms is not None)
+    tickets = list(found.items)
+    places = [at for at, ticket in enumerate(tickets) if ticket.has_place and ticket.kept_minor is UNSET]
+    places.sort(key=lambda at: tickets[at].held_until_ms is not None)
     known: dict[int, list[Money]] = {at: [] for at in places}
     # Nobody knows what this paid for, such as the money for a ticket that was given back. It came first.
     other_minor = 0
     if before is not None:
         purse = _Purse(before)
-        for seat in seats:
-            purse.take(_kept_of(seat, seat.kept_minor or 0))
-        known = {at: purse.take(paid_for(seats[at])) for at in places}
+        for ticket in tickets:
+            purse.take(_kept_of(ticket, ticket.kept_minor or 0))
+        known = {at: purse.take(paid_for(tickets[at])) for at in places}
         other_minor = max(
             0, before.paid_minor - methods.kept_minor(found) - sum(map(sum_minor, known.values()))
         )
     left_minor = arrived.amount_minor
     for at, parts in known.items():
-        open_minor = seats[at].price_minor - sum_minor(parts)
+        open_minor = tickets[at].price_minor - sum_minor(parts)
         minor = min(left_minor, max(0, open_minor - other_minor))
         other_minor, left_minor = max(0, other_minor - open_minor), left_minor - minor
         paid_by = (*parts, replace(arrived, amount_minor=minor))
         named = tuple(
             Money(each.source, each.amount_minor, each.reference) for each in paid_by if each.amount_minor
         )
-        seats[at] = replace(seats[at], paid_by=named or UNSET)
-    return tuple(seats)
+        tickets[at] = replace(tickets[at], paid_by=named or UNSET)
+    return tuple(tickets)
 
 
-def _kept_of(seat: Ticket, cost_minor: int) -> Iterator[Money]:
+def _kept_of(ticket: Ticket, cost_minor: int) -> Iterator[Money]:
     """What each payment for a seat bears of what it still costs: all lose the same percentage."""
     paid_minor = kept_minor = 0
-    lost_minor = max(0, seat.price_minor - cost_minor)
-    for each in paid_for(seat):
+    lost_minor = max(0, ticket.price_minor - cost_minor)
+    for each in paid_for(ticket):
         paid_minor += each.amount_minor
         before_minor = kept_minor
-        kept_minor = paid_minor - part_minor(paid_minor, lost_minor, seat.price_minor, seat.currency)
+        kept_minor = paid_minor - part_minor(paid_minor, lost_minor, ticket.price_minor, ticket.currency)
         yield replace(each, amount_minor=max(0, kept_minor - before_minor))
 
 
-def follows_seats(found: Registration) -> bool:
+def follows_tickets(found: Registration) -> bool:
     """Whether money goes back to what paid for each seat. Somebody who paid everything themselves, and not
     all of it online, gets their online payments back first: that needs no organizer."""
     money = () if found.payment is UNSET else found.payment.money or ()
     only_online = all(each.source is MoneySource.PROVIDER for each in money)
     several_payers = len({bool(each.of_giver) for each in money}) > 1
-    return (only_online or several_payers) and any(seat.paid_by for seat in found.seats)
+    return (only_online or several_payers) and any(ticket.paid_by for ticket in found.items)
 
 
 def shares(found: Registration, costs: Sequence[int]) -> tuple[Money, ...]:
@@ -136,12 +136,12 @@ def shares(found: Registration, costs: Sequence[int]) -> tuple[Money, ...]:
     payment = found.payment
     if payment is UNSET or payment.paid_minor <= sum(costs):
         return ()
-    purse, seats = _Purse(payment), list(zip(found.seats, costs, strict=True))
-    for seat, cost_minor in seats if follows_seats(found) else ():
-        purse.take(_kept_of(seat, cost_minor))
+    purse, tickets = _Purse(payment), list(zip(found.items, costs, strict=True))
+    for ticket, cost_minor in tickets if follows_tickets(found) else ():
+        purse.take(_kept_of(ticket, cost_minor))
     of_ticket = any(
-        seat.addon is UNSET and seat.passed_on is UNSET and cost_minor < seat.price_minor
-        for seat, cost_minor in seats
+        ticket.addon is UNSET and ticket.passed_on is UNSET and cost_minor < ticket.price_minor
+        for ticket, cost_minor in tickets
     )
 
     def turn(each: Money) -> tuple[bool, bool, bool]:
@@ -156,8 +156,10 @@ def going_back(found: Registration) -> tuple[Money, ...]:
     """Whose money a registration has beyond its total, also if the organizer may still keep it."""
     seated = found.status in SEATED
     costs = [
-        seat.kept_minor if seat.kept_minor is not UNSET else seat.price_minor * (seated and seat.has_place)
-        for seat in found.seats
+        ticket.kept_minor
+        if ticket.kept_minor is not UNSET
+        else ticket.price_minor * (seated and ticket.has_place)
+        for ticket in found.items
     ]
     return shares(found, costs)
 

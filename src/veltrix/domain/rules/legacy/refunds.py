@@ -6,7 +6,6 @@ People keep what was promised when they registered. What the event promises now 
 from __future__ import annotations
 
 from collections.abc import Set
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -22,6 +21,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.limits import MINOR_DIGITS
+from veltrix.domain.values import replace
 
 _HOUR_MS: Final = 3_600_000
 _ALL: Final = 100
@@ -94,18 +94,18 @@ def set_kept(
     if percent is None or after.payment is UNSET:
         return
     left_minor = max(0, after.payment.paid_minor - methods.total_minor(after))
-    seats = list(after.seats)
-    for index, (had, seat) in enumerate(zip(before.seats, after.seats, strict=True)):
-        if seat.number not in numbers or not seat.price_minor:
+    tickets = list(after.items)
+    for index, (had, ticket) in enumerate(zip(before.items, after.items, strict=True)):
+        if ticket.number not in numbers or not ticket.price_minor:
             continue
         had_place = before.status is RegistrationStatus.CONFIRMED and had.has_place
         kept_minor = 0
         if had_place and had.held_until_ms is None:
-            back_minor = refund_minor(seat.price_minor, percent, seat.currency)
-            kept_minor = min(left_minor, seat.price_minor - back_minor)
-        seats[index] = replace(seat, kept_minor=kept_minor)
+            back_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
+            kept_minor = min(left_minor, ticket.price_minor - back_minor)
+        tickets[index] = replace(ticket, kept_minor=kept_minor)
         left_minor -= kept_minor
-    after.seats = tuple(seats)
+    after.items = tuple(tickets)
 
 
 def set_promised(
@@ -116,17 +116,17 @@ def set_promised(
     percent = percent_back(spec, before, now_ms)
     if not percent or before.payment is UNSET or not before.payment.paid_minor:
         return
-    used = {seat.number for seat in before.seats if seat.checked_in_ms is not None}
-    seats = list(after.seats)
-    for index, seat in enumerate(seats):
-        ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
-        if seat.number not in numbers or ticket in used or not _is_undecided(seat):
+    used = {ticket.number for ticket in before.items if ticket.checked_in_ms is not None}
+    tickets = list(after.items)
+    for index, item in enumerate(tickets):
+        ticket = item.number if item.addon is UNSET else item.addon.ticket
+        if item.number not in numbers or ticket in used or not _is_undecided(item):
             continue
-        minor = refund_minor(seat.price_minor, percent, seat.currency)
-        seats[index] = (
-            replace(seat, kept_minor=0) if minor == seat.price_minor else replace(seat, promised_minor=minor)
+        minor = refund_minor(item.price_minor, percent, item.currency)
+        tickets[index] = (
+            replace(item, kept_minor=0) if minor == item.price_minor else replace(item, promised_minor=minor)
         )
-    after.seats = tuple(seats)
+    after.items = tuple(tickets)
 
 
 def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Ticket, ...]:
@@ -135,8 +135,10 @@ def with_money_returned(found: Registration, *, cancelled: bool, late: bool = Tr
     decided about `late` money, which came after the time to pay."""
     everything = cancelled or _is_gone(found, late=late)
     return tuple(
-        replace(seat, kept_minor=0) if (everything or not seat.active) and _is_undecided(seat) else seat
-        for seat in found.seats
+        replace(ticket, kept_minor=0)
+        if (everything or not ticket.active) and _is_undecided(ticket)
+        else ticket
+        for ticket in found.items
     )
 
 
@@ -154,21 +156,23 @@ def with_rest_kept(
     """The seats after the organizer has decided to keep what is left of places that were lost or given back,
     the last ones first. What was decided before stays. So much of the price was `promised`, and goes back,
     unless a seat has its own promise; with None, no promise counts. `late`: as before."""
-    seats = list(found.seats)
+    tickets = list(found.items)
     paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
     left_minor = max(0, paid_minor - methods.total_minor(found))
     is_gone = _is_gone(found, late=late)
-    for index in range(len(seats) - 1, -1, -1):
-        seat = seats[index]
-        if left_minor and (is_gone or not seat.active) and _is_undecided(seat):
+    for index in range(len(tickets) - 1, -1, -1):
+        ticket = tickets[index]
+        if left_minor and (is_gone or not ticket.active) and _is_undecided(ticket):
             back_minor = 0
             if promised is not None:
-                own = seat.promised_minor
-                back_minor = refund_minor(seat.price_minor, promised, seat.currency) if own is UNSET else own
-            kept_minor = min(left_minor, seat.price_minor - back_minor)
-            seats[index] = replace(seat, kept_minor=kept_minor)
+                own = ticket.promised_minor
+                back_minor = (
+                    refund_minor(ticket.price_minor, promised, ticket.currency) if own is UNSET else own
+                )
+            kept_minor = min(left_minor, ticket.price_minor - back_minor)
+            tickets[index] = replace(ticket, kept_minor=kept_minor)
             left_minor -= kept_minor
-    return tuple(seats)
+    return tuple(tickets)
 
 
 def promised_for_gone(spec: EventSpec, found: Registration) -> int:
@@ -185,20 +189,25 @@ def promised_for_gone(spec: EventSpec, found: Registration) -> int:
 def with_less_to_pay(found: Registration, percent: int) -> tuple[Ticket, ...]:
     """The seats after such a part of the price of confirmed places was taken off. They stay valid."""
     if found.status is not RegistrationStatus.CONFIRMED:
-        return found.seats
+        return found.items
     return tuple(
-        replace(seat, price_minor=seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency))
-        if seat.has_place and seat.held_until_ms is None and seat.price_minor
-        else seat
-        for seat in found.seats
+        replace(
+            ticket,
+            price_minor=ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency),
+        )
+        if ticket.has_place and ticket.held_until_ms is None and ticket.price_minor
+        else ticket
+        for ticket in found.items
     )
 
 
-def _is_undecided(seat: Ticket) -> bool:
+def _is_undecided(ticket: Ticket) -> bool:
     """Whether it costs something, and nobody has decided what of it is kept. An add-on that was not paid in
     time may have its place again, and a ticket that was passed on took its money along."""
-    expired = seat.addon is not UNSET and seat.addon.status is AddOnStatus.EXPIRED
-    return bool(seat.price_minor) and seat.kept_minor is UNSET and not expired and seat.passed_on is UNSET
+    expired = ticket.addon is not UNSET and ticket.addon.status is AddOnStatus.EXPIRED
+    return (
+        bool(ticket.price_minor) and ticket.kept_minor is UNSET and not expired and ticket.passed_on is UNSET
+    )
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:

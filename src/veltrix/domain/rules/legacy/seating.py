@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -20,6 +19,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist import PoolDemand, split_key
 
 HOLDS_END_WITH_EVENT: Final = 3
@@ -28,7 +28,8 @@ end."""
 
 TICKETING: Final = 4
 """From this rules version on, people wait only for the pools that are short, and there are add-ons, payments
-and codes for single categories."""
+and codes for single ticket types.
+"""
 
 
 def fits(event: EventState, need: PoolDemand) -> bool:
@@ -160,7 +161,7 @@ def hold_s(
 def addon_with_place(
     event: EventState,
     registration: Registration,
-    seat: Ticket,
+    ticket: Ticket,
     more_minor: int,
     now_ms: int,
     rules_version: int,
@@ -169,14 +170,14 @@ def addon_with_place(
 ) -> Ticket:
     """An add-on with its place, for which the registration owes `more_minor` more than now. It is held until
     that is paid, where the event says so."""
-    assert seat.addon is not UNSET, "tickets get their seats together"
-    addon = AddOn(seat.addon.ticket, seat.addon.arrival, AddOnStatus.GIVEN)
+    assert ticket.addon is not UNSET, "tickets get their seats together"
+    addon = AddOn(ticket.addon.ticket, ticket.addon.arrival, AddOnStatus.GIVEN)
     if event.event.spec.payment is not None and more_minor > 0:
         ttl_s = hold_s(event, registration, more_minor, promoted=promoted)
         if ttl_s is not None:
             until_ms = hold_end_ms(event, now_ms + ttl_s * 1000, rules_version)
             addon = replace(addon, status=AddOnStatus.HELD, until_ms=until_ms)
-    return replace(seat, addon=addon)
+    return replace(ticket, addon=addon)
 
 
 def _with_addon(
@@ -187,11 +188,11 @@ def _with_addon(
     after.set_tickets(
         tuple(
             addon_with_place(
-                event, registration, seat, seat.price_minor, log_time_ms, rules_version, promoted=True
+                event, registration, ticket, ticket.price_minor, log_time_ms, rules_version, promoted=True
             )
-            if seat.number == number
-            else seat
-            for seat in registration.seats
+            if ticket.number == number
+            else ticket
+            for ticket in registration.items
         )
     )
     return after
@@ -248,7 +249,9 @@ def promotions(
         else:
             kind = FactKind.ADDON_PROMOTED
             after = latest[registration] = _with_addon(event, waiting, addon, log_time_ms, rules_version)
-        facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
+        facts.append(
+            Fact(kind, event.event.id, event.event.organizer, after, ticket_number=addon, skipped=skipped)
+        )
         if addon is None and after.waits():
             break  # its add-ons join the line first, at their places
     return facts

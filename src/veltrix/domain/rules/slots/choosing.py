@@ -1,14 +1,12 @@
 """Chooses and validates the time slot of a new or changed ticket.
 
-A slot is a bookable time within an event, such as an appointment, and a row is the slots of one room or
-host. `category` is the key of a ticket type.
+A slot is a bookable time within an event, such as an appointment, and a row is the slots of one room or host.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
 
 from msgspec import UNSET, UnsetType
 
@@ -21,10 +19,11 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy, slot_offered_until_ms
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, find_slot, is_on_days_of
+from veltrix.domain.values import replace
 
 
 def chosen_slot(
-    context: Context, category: str, requested_key: str | UnsetType | None, party_size: int = 0
+    context: Context, ticket_type: str, requested_key: str | UnsetType | None, party_size: int = 0
 ) -> str | StepResult | None:
     """Return the key of the ticket's slot, a refusal, or None if the ticket type has no slots.
 
@@ -36,7 +35,7 @@ def chosen_slot(
     spec = context.timed_spec
     if requested_key:
         slot = find_slot(spec, requested_key)
-    elif not (slots := event_slots(spec, category)):
+    elif not (slots := event_slots(spec, ticket_type)):
         return None
     elif len(offered := [slot for slot in slots if _is_offered(context, slot)]) == 1:
         slot = offered[0]
@@ -46,9 +45,9 @@ def chosen_slot(
         free_seats = event.free_seats()
         slot = min(coming, key=lambda slot: (free_seats[slot.key] < party_size, slot.planned_start_ms))
     else:
-        return refused(Refusal.SLOT_NOT_OFFERED, f"category {category!r} needs a slot")
-    if slot is None or category not in slot.row.categories:
-        return refused(Refusal.SLOT_NOT_OFFERED, f"category {category!r} has no such slot")
+        return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} needs a slot")
+    if slot is None or ticket_type not in slot.row.ticket_types:
+        return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} has no such slot")
     if not _is_offered(context, slot):
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {slot.key!r} is cancelled or has begun")
     return slot.key
@@ -63,8 +62,10 @@ def with_chosen_slots(context: Context, body: Register) -> Register | StepResult
 
     Tickets from the box office, an import or a pass are assigned a slot if they request none.
     """
-    party = len(body.categories) if not context.by_registrant or body.visit is not UNSET else 0
-    items = [(key, party) for key in body.categories] + [(addon.category, 0) for addon in body.addons or ()]
+    party = len(body.ticket_types) if not context.by_registrant or body.visit is not UNSET else 0
+    items = [(key, party) for key in body.ticket_types] + [
+        (addon.ticket_type, 0) for addon in body.addons or ()
+    ]
     requested_keys = iter(body.slots or ())
     slots = []
     for type_key, party_size in items:
@@ -91,7 +92,9 @@ def ordered_slot(body: Register, index: int) -> str | UnsetType:
 def ticket_kinds(body: Register) -> tuple[str, ...]:
     """Return a key for each ordered ticket that combines its ticket type and its slot, if any."""
     return (
-        body.categories if body.slots is UNSET else tuple(map(ticket_kind_key, body.categories, body.slots))
+        body.ticket_types
+        if body.slots is UNSET
+        else tuple(map(ticket_kind_key, body.ticket_types, body.slots))
     )
 
 

@@ -224,14 +224,14 @@ class AttendanceReader:
         for name, count_if_alone in list(counts.items()):
             if text := cells.get(name):
                 count = count_in(text, count_if_alone)
-                if count is not None and 0 <= count <= limits.SEATS_PER_REGISTRATION_MAX:
+                if count is not None and 0 <= count <= limits.TICKETS_PER_REGISTRATION_MAX:
                     counts[name] = count
                 elif (answer := status_meaning(text, self._meanings)) is Meaning.NO:
                     counts[name] = 0
                 elif name == "guests" and answer is Meaning.YES:
                     counts[name] = 1
                 else:
-                    params = {"given": text[:SHOWN_CHARS], "most": limits.SEATS_PER_REGISTRATION_MAX}
+                    params = {"given": text[:SHOWN_CHARS], "most": limits.TICKETS_PER_REGISTRATION_MAX}
                     attendance.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
         if not sum(counts.values()):
             attendance.skip_reason = attendance.skip_reason or _fault("quantity", "not_confirmed", cells)

@@ -131,7 +131,7 @@ class HeadingMatcher:
 
     def __init__(self, options: ReadOptions) -> None:
         self._ticket_type_names = {
-            normalize_heading(text) for key, texts in options.categories.items() for text in (key, *texts)
+            normalize_heading(text) for key, texts in options.ticket_types.items() for text in (key, *texts)
         }
         self._place_fields = options.place_fields
         self._meanings = ordinary_layout().meanings()

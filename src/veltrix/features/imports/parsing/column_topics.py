@@ -103,7 +103,7 @@ def are_mostly_distinct(cells: Sequence[str]) -> bool:
 
 
 def is_count(cell: str) -> bool:
-    return whole_number(cell) in range(limits.SEATS_PER_REGISTRATION_MAX + 1)
+    return whole_number(cell) in range(limits.TICKETS_PER_REGISTRATION_MAX + 1)
 
 
 def are_counts(cells: Sequence[str]) -> bool:

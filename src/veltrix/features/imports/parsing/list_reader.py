@@ -90,7 +90,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
                 column.ambiguous_dates = is_ambiguous(
                     (row[index] for row in data_rows if index < len(row)), _default_date_order(overview.file)
                 )
-                # "categories" are ticket types. The organizer may yet assign any field to an unmapped column.
+                # The organizer may yet assign any field to an unmapped column.
                 if field in (None, "categories"):
                     column.unknown_tickets = _unknown_tickets(tickets, data_rows, fields, index)
                 if field in (None, "status", "cancelled", "paid"):
@@ -160,7 +160,7 @@ def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: 
     # With our own column names, an unknown column is a misspelt one, and its answers would be lost.
     is_api_format = report.format == "csv" and set(REQUIRED_COLUMNS) <= {cell.strip() for cell in heading}
     strict = options.unknown_columns == "refuse" or (is_api_format and options.unknown_columns != "ignore")
-    optional = {"categories"} if len(options.categories) == 1 else set()
+    optional = {"categories"} if len(options.ticket_types) == 1 else set()
     unnamed = [] if report.format == "csv" else _unnamed_columns(rows[header_index + 1 :], heading)
     if options.columns:
         columns = explicit_mapping(heading, options.columns)

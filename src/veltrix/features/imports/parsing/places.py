@@ -1,4 +1,4 @@
-"""Finds the reserved seats (field `spot`) and time slots that the cells of an imported list name."""
+"""Finds the reserved seats and time slots that the cells of an imported list name."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class PlaceNames:
     def __init__(self, options: ReadOptions) -> None:
         self._slots = options.slots
         self._seats = defaultdict[tuple[str, ...], set[str]](set)
-        for key in options.spots:
+        for key in options.seats:
             # A seat can be named by its full key ("Stalls/A/9"), or without the section ("A 9").
             for name in key, " ".join(key.split("/")[-2:]):
                 self._seats[_words(name)].add(key)

@@ -27,12 +27,13 @@ class Guess(StrEnum):
 
 
 class ImportQuestion(msgspec.Struct):
-    """A form question, with all labels that may name it or one of its choices. `of_seats`: it is asked for
-    each ticket."""
+    """A form question, with all labels that may name it or one of its choices. `is_per_ticket`: it is asked
+    for each ticket.
+    """
 
     key: str
     kind: str
-    of_seats: bool = False
+    is_per_ticket: bool = msgspec.field(default=False, name="of_seats")
     labels: list[str] = []
     choices: dict[str, list[str]] = {}
 
@@ -40,7 +41,7 @@ class ImportQuestion(msgspec.Struct):
 class ReadOptions(msgspec.Struct):
     """The event's data and the organizer's choices, which the reader process needs to parse a file."""
 
-    categories: dict[str, list[str]]
+    ticket_types: dict[str, list[str]] = msgspec.field(name="categories")
     """The titles of each ticket type, by key."""
     questions: list[ImportQuestion]
     rows_max: int
@@ -50,7 +51,7 @@ class ReadOptions(msgspec.Struct):
     """`refuse`, `ignore`, or empty to refuse unknown columns only in the API's own CSV format."""
     columns: dict[str, str] = {}
     """The field for each column letter, if the organizer chose a mapping."""
-    category: str = ""
+    ticket_type: str = msgspec.field(default="", name="category")
     """The ticket type for rows that do not name one."""
     addons: dict[str, list[str]] = {}
     """The ticket types for which each add-on is available; an empty list means all."""
@@ -64,7 +65,7 @@ class ReadOptions(msgspec.Struct):
     """How orders are paid if their rows have no payment information."""
     reregister_cancelled: bool = False
     """Whether people who cancelled are imported too."""
-    seats_max: int = 1
+    tickets_max: int = msgspec.field(default=1, name="seats_max")
     """The most tickets per registration. Larger orders are split."""
     prices: dict[str, Decimal] = {}
     """The price of each ticket type, in major currency units."""
@@ -72,7 +73,7 @@ class ReadOptions(msgspec.Struct):
     """The ticket types whose buyers choose the price."""
     statuses: dict[str, ChosenStatus] = {}
     guess: Guess = Guess.HEADINGS
-    spots: list[str] = []
+    seats: list[str] = msgspec.field(default_factory=list, name="spots")
     """The seat keys of the seating plan."""
     slots: dict[str, dict[str, str]] = {}
     """The local start of each time slot, by ticket type and slot key."""
@@ -92,9 +93,9 @@ class ResultHeader(msgspec.Struct):
 class ParsedRow(msgspec.Struct):
     """A row as a registration request body.
 
-    `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_categories`: texts that
-    match no ticket type. In a re-imported export, `registration` is the row's registration id, and
-    `ended` whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
+    `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_ticket_types`: texts that
+    match no ticket type. In a re-imported export, `registration` is the row's registration id, and `ended`
+    whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
     `amount_paid`: what was paid elsewhere, in major units, if the list states it.
     """
 
@@ -102,7 +103,7 @@ class ParsedRow(msgspec.Struct):
     sheet_row: int
     body: msgspec.Raw = msgspec.Raw(b"null")
     faults: list[ReaderFault] = []
-    unknown_categories: list[str] = []
+    unknown_ticket_types: list[str] = msgspec.field(default_factory=list, name="unknown_categories")
     registration: str = ""
     ended: bool = False
     left_out: ReaderFault | None = None

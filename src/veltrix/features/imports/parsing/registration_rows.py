@@ -121,7 +121,7 @@ class RowConverter:
         layout = recognize_layout(heading)  # has a name only if the file is a known ticket shop's export
         self._product = layout.name
         questions = {question.key: question for question in options.questions}
-        self._ticket_questions = {key for key, question in questions.items() if question.of_seats}
+        self._ticket_questions = {key for key, question in questions.items() if question.is_per_ticket}
         self._answer_columns = {
             name: AnswerColumn(
                 questions.get(name.removeprefix("answers.")),
@@ -238,7 +238,7 @@ class RowConverter:
         answers: dict[str, Any] = {}
         for (_, cells, attendance), person in zip(rows, attendees, strict=True):
             type_keys, unknown = self._ticket_names.parse(cells)
-            result.unknown_categories += unknown
+            result.unknown_ticket_types += unknown
             result.faults += attendance.faults
             result.warnings += [warning for warning in attendance.warnings if warning not in result.warnings]
             row_answers, ticket_answers = self._parse_answers(cells, result)
@@ -281,7 +281,7 @@ class RowConverter:
             ):
                 continue
             type_keys, unknown = self._ticket_names.parse(cells)
-            result.unknown_categories += unknown
+            result.unknown_ticket_types += unknown
             for key in type_keys:
                 name, email = cells.get("name", ""), cells.get("email", "")
                 is_guest = email not in ("", first_cells.get("contact_email", ""))
@@ -441,8 +441,8 @@ def _order_bounds(layout: Layout, options: ReadOptions) -> tuple[int, tuple[str,
     and imported orders may share both a time and an address.
     """
     if layout.name == OWN_PRODUCT:
-        return limits.SEATS_PER_REGISTRATION_MAX, ("buyer_email", "buyer_name")
-    return options.seats_max, ("buyer_email",)
+        return limits.TICKETS_PER_REGISTRATION_MAX, ("buyer_email", "buyer_name")
+    return options.tickets_max, ("buyer_email",)
 
 
 def addresses_in(cell: str) -> list[str]:

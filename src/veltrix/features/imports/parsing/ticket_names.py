@@ -1,4 +1,4 @@
-"""Finds the ticket types that a cell of an imported list names. The import field is called `categories`."""
+"""Finds the ticket types that a cell of an imported list names."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ class TicketNames:
     """
 
     def __init__(self, options: ReadOptions, layout: Layout) -> None:
-        self._type_keys = keys_by_text(options.categories)
+        self._type_keys = keys_by_text(options.ticket_types)
         self._organizer_mapping = {comparison_key(name): key for name, key in options.tickets.items()}
         # A layout has a name if the file was recognized as a known product's export.
         self._one_per_cell = layout.name and not layout.lists_tickets
-        tickets = [key for key in options.categories if key not in options.addons]
+        tickets = [key for key in options.ticket_types if key not in options.addons]
         # The type for rows that name none: the organizer's choice, or else the only ticket type.
-        self._default = options.category or (tickets[0] if len(tickets) == 1 else None)
+        self._default = options.ticket_type or (tickets[0] if len(tickets) == 1 else None)
 
     def is_skipped(self, cells: Mapping[str, str]) -> bool:
         """Return whether the organizer chose to skip rows with this ticket name."""

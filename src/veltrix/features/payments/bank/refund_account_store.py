@@ -206,9 +206,9 @@ class RefundAccountStore:
 
     async def other_accounts(self, organizer: str, registration: Registration) -> list[OtherRefundAccount]:
         """Return the entered accounts that had not paid, for the present and all unerased holders."""
-        # `box` is a holder's encrypted personal data. Erasure destroys its key.
-        key_ids = {former.order: former.box.key_id for former in registration.former_holders or ()}
-        key_ids[order_of(registration)] = registration.box.key_id
+        # Erasure destroys its key.
+        key_ids = {former.order: former.payload.key_id for former in registration.former_holders or ()}
+        key_ids[order_of(registration)] = registration.payload.key_id
         keys = await self._vault.keys(list(key_ids.values()))
         records = [
             record
@@ -261,7 +261,7 @@ class RefundAccountStore:
         holder pays.
         """
         new = await self.encrypt(
-            account, registration, registration.box.key_id, registration.holder, entered=entered
+            account, registration, registration.payload.key_id, registration.holder, entered=entered
         )
         if new is None:
             return

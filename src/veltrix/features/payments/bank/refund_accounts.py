@@ -260,7 +260,7 @@ class RefundAccounts:
         organizer = occurrences[0].event.organizer
         if any(account.iban == organizer_iban(occurrence.event) for occurrence in occurrences):
             raise invalid_body(FieldFault("/iban", "organizers_iban"))
-        (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
+        (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.payload])
         if person is None:
             raise Problem("person_erased")
         routes = await self._routes_of(contact, registration, occurrences)
@@ -270,7 +270,7 @@ class RefundAccounts:
             account, person.email, tuple(other.iban for other in paid_from), by_organizer, may_roll_back
         )
         if not await self._accounts.save_entered(
-            organizer, contact.order, contact.box.key_id, entered, now_ms
+            organizer, contact.order, contact.payload.key_id, entered, now_ms
         ):
             raise Problem("person_erased")
         await self._accounts.forget_returned(organizer, contact.order, account.iban)
@@ -322,7 +322,7 @@ class RefundAccounts:
         payments = statement_of(event, registration).arrivals
         order = next((payment.payer for payment in payments if payment.reference == reference), "")
         contact = await self.payer_of(registration, order)
-        await self._accounts.save_paying(event.organizer, reference, contact.box.key_id, transfer, now_ms)
+        await self._accounts.save_paying(event.organizer, reference, contact.payload.key_id, transfer, now_ms)
         if is_sepa(transfer.iban) and await self._may_roll_back(registration):
             for other, _ in await self._bookings.occurrences_of(registration):
                 await self._accounts.save_for_registration(
@@ -455,7 +455,7 @@ class RefundAccounts:
         person_by_key = dict[str, Person | None]()
         for event_id in dict.fromkeys(contact.registration.event for contact in contacts):
             payloads = {
-                contact.box.key_id: contact.box
+                contact.payload.key_id: contact.payload
                 for contact in contacts
                 if contact.registration.event == event_id
             }
@@ -470,7 +470,7 @@ class RefundAccounts:
         for contact, legacy in zip(
             contacts, await self._accounts.legacy_accounts(organizer, holders), strict=True
         ):
-            person = person_by_key[contact.box.key_id]
+            person = person_by_key[contact.payload.key_id]
             entered = entered_by_order.get(contact.order)
             paid_from = await self._exclude_organizer_account(event, legacy.paid_from)
             if person is None:

@@ -16,7 +16,6 @@ Entries created under those rules stay unreserved until their event's log partit
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
@@ -24,7 +23,6 @@ from copy import deepcopy
 from typing import Final
 
 from msgspec import UNSET
-from msgspec.structs import replace
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
@@ -36,6 +34,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine
+from veltrix.domain.values import replace
 from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.refund_accounts import transfer_lines
 from veltrix.features.payments.bank.refund_file_records import (
@@ -240,7 +239,7 @@ class RefundFiles:
                 contact = part.payer.contact
                 is_entered = part.account == part.payer.entered_account
                 account = await self._accounts.encrypt(
-                    part.account, registration, contact.box.key_id, contact.holder, entered=is_entered
+                    part.account, registration, contact.payload.key_id, contact.holder, entered=is_entered
                 )
                 if account is None:  # the payer has just been erased
                     continue
@@ -367,7 +366,7 @@ class RefundFiles:
                     payments=tuple(line.payment.id for line in _refunded_payment_lines(entry, occurrence)),
                     announced=announced,
                 )
-            command = dataclasses.replace(command, after_restore=after_restore or UNSET)
+            command = replace(command, after_restore=after_restore or UNSET)
             entry.refused = not await self._submit(
                 occurrence, "refund file", _entry_key(file_id, entry), command
             )
@@ -405,9 +404,7 @@ class RefundFiles:
             file_id, entry, occurrence.registration, RefundStatus.FAILED, announced=False
         )
         if not entry.reserved:
-            command = dataclasses.replace(
-                command, refund=_find_recorded_refund_id(file_id, entry, occurrence)
-            )
+            command = replace(command, refund=_find_recorded_refund_id(file_id, entry, occurrence))
         if not await self._submit(occurrence, "return refund file", _entry_key(file_id, entry), command):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
 

@@ -91,7 +91,7 @@ class RestoreOperations:
             and is_recent
             and not await self._restores.has_statement(event, restore)
         )
-        has_paid_tickets = any(ticket_type.price_minor for ticket_type in event.spec.categories)
+        has_paid_tickets = any(ticket_type.price_minor for ticket_type in event.spec.ticket_types)
         invoices_lost = is_recent and has_paid_tickets and await self._issues_invoices(event.organizer)
         unconfirmed_count = len(await self._unconfirmed.registrations(event))
         return RestoreTasks(

@@ -9,7 +9,6 @@ The callers are the statement import, and the review of unmatched payments ("que
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -20,6 +19,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.domain.statement import statement_of
+from veltrix.domain.values import replace
 from veltrix.features.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.features.payments.bank.refund_account_store import NO_ACCOUNT, ImportedTransfer
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts

@@ -10,7 +10,6 @@ Each operation has two routes, for one event and for all events; its `scope` say
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from operator import attrgetter
 from typing import Annotated, Final
 
@@ -24,6 +23,7 @@ from veltrix.domain.money.orders import only_payer
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.statement import payable_minor, statement_of
+from veltrix.domain.values import replace
 from veltrix.features.payments.bank.booking_payments import BookingTransferAllocator, payable_amounts
 from veltrix.features.payments.bank.match_suggestions import still_suggested
 from veltrix.features.payments.bank.returned_refunds import ReturnedRefunds

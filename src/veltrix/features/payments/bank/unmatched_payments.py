@@ -313,7 +313,9 @@ class UnmatchedPaymentStore:
         now_ms: int,
     ) -> None:
         """Store a question under the id `identity`. `people` are the registrations that it may be about."""
-        keys = await self._vault.keys([registration.box.key_id for registration in people]) if people else {}
+        keys = (
+            await self._vault.keys([registration.payload.key_id for registration in people]) if people else {}
+        )
         content = msgspec.json.encode(payer)
         for key_id, key in keys.items():
             content = encrypt_secret(content, key, self._entropy.token(NONCE_BYTES), event, identity)

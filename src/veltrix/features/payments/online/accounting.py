@@ -58,7 +58,7 @@ class BookSum(msgspec.Struct):
     fee_minor: int = 0
     left_minor: int = 0
     fees_unknown: int = 0
-    practice: bool | UnsetType = UNSET
+    test_mode: bool | UnsetType = msgspec.field(default=UNSET, name="practice")
     waiting_minor: int | UnsetType = UNSET
 
 
@@ -143,10 +143,10 @@ class OnlineAccountingOperations:
             for record in page:
                 payment = record.value
                 is_test = payment.mode is PaymentMode.TEST
-                empty = BookSum(payment.currency, practice=is_test or UNSET)
+                empty = BookSum(payment.currency, test_mode=is_test or UNSET)
                 add_payment_to_total(sums.setdefault((is_test, payment.currency), empty), payment)
-        # Real money comes before test payments (`practice`).
-        return EventBooks(sorted(sums.values(), key=lambda total: total.practice is True))
+        # Real money comes before test payments.
+        return EventBooks(sorted(sums.values(), key=lambda total: total.test_mode is True))
 
     @Operation(
         "GET",

@@ -177,7 +177,7 @@ class AccountOut(msgspec.Struct):
     notice_secret_check: SecretCheck
     reads_disputes: bool
     reads_balance: bool
-    practised: int | UnsetType = UNSET
+    test_mode_orders: int | UnsetType = msgspec.field(default=UNSET, name="practised")
 
 
 @contextmanager
@@ -441,5 +441,5 @@ class ProviderAccounts:
             reads_balance=account.reads_balance,
         )
         if account.provider == TEST_MODE_PROVIDER:
-            response.practised = await self._test_mode_cleanup.count(organizer)
+            response.test_mode_orders = await self._test_mode_cleanup.count(organizer)
         return response

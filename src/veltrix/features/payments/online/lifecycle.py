@@ -181,8 +181,8 @@ class OnlinePayments:
             raise Problem("no_payment_account")
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         payment = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
-        # The payer is the current holder: `box` is their encrypted data, and `person` their hashed address.
-        payment.payer, payment.person, payment.on_page = registration.box, registration.person, on_page
+        # The payer is the current holder: `person` is their hashed address.
+        payment.payer, payment.person, payment.on_page = registration.payload, registration.person, on_page
         payment.account = account.id
         if payment.is_test and not all(map(accepts_test_money, unpaid)):
             raise Problem(Refusal.PAYMENT_REFUSED)

@@ -96,7 +96,7 @@ class RefundBody(msgspec.Struct, forbid_unknown_fields=True):
     payment: Annotated[str, Meta(max_length=64, examples=["pay_0123456789abcdef0123456789abcdef"])]
     amount_minor: Annotated[int, Meta(ge=1, le=limits.PRICE_MAX_MINOR)] | None = None
     accept_less: bool = False
-    seat: TicketNumber | UnsetType = UNSET
+    ticket_number: TicketNumber | UnsetType = msgspec.field(default=UNSET, name="seat")
 
 
 class DismissBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -365,12 +365,15 @@ class OnlinePaymentOperations:
         idempotency_key = request.recorded_key
         for existing_refund in record.value.refunds:  # a refund keeps its key for as long as it exists
             if existing_refund.key == idempotency_key:
-                is_same = (body.accept_less, body.seat) == (existing_refund.accept_less, existing_refund.seat)
+                is_same = (body.accept_less, body.ticket_number) == (
+                    existing_refund.accept_less,
+                    existing_refund.ticket_number,
+                )
                 if not is_same or body.amount_minor not in (None, existing_refund.amount_minor):
                     raise Problem("key_reused")
                 return record, True
-        if body.seat:
-            await check_refunded_ticket(self._gateway, access, body.seat)
+        if body.ticket_number:
+            await check_refunded_ticket(self._gateway, access, body.ticket_number)
         # Refund no more than this registration still has of the payment, or than the provider can return.
         refundable_minor = min(share.unsent_minor, record.value.returnable_minor)
         amount_minor = refundable_minor if body.amount_minor is None else body.amount_minor
@@ -388,7 +391,11 @@ class OnlinePaymentOperations:
         refund = self._payments.refunds.add(
             payment, record.id, amount_minor, RefundReason.DECIDED, registration
         )
-        refund.key, refund.accept_less, refund.seat = idempotency_key, body.accept_less, body.seat
+        refund.key, refund.accept_less, refund.ticket_number = (
+            idempotency_key,
+            body.accept_less,
+            body.ticket_number,
+        )
         # This request sends the refund. If a worker claimed the payment meanwhile, the result would be lost.
         lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
         return await self._payments.records.change(record, payment, due_ms=lease_end_ms), False

@@ -20,8 +20,7 @@ async def payer_of(
     buyer = await find_buyer(queries, share.registration, share.line.payment.payer)
     if buyer is None:
         return await payer_in_record(queries, vault, payment)
-    # `box` is the encrypted contact data.
-    (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.box])
+    (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.payload])
     return person
 
 
@@ -36,6 +35,6 @@ async def payer_in_record(queries: Queries, vault: Vault, payment: PaymentRecord
         return None
     still_holds = registration.person == payment.person or not registration.is_passed_on
     # Prefer the registration's current contact data to the copy in the payment's record.
-    encrypted_contact = registration.box if still_holds else payment.payer
+    encrypted_contact = registration.payload if still_holds else payment.payer
     (person,) = await decrypt_payloads(vault, registration.event, [encrypted_contact])
     return person

@@ -35,7 +35,7 @@ class PayerRefundMail(DirectMail):
     amount_label = "refunded"
     title: str
     amount: str
-    practice: bool
+    test_mode: bool
     """Whether the payment was made in test mode."""
     outcome: str
     """Empty if the refund was sent, "failed" if it is still owed, or "otherwise" if the organizer repaid it
@@ -70,8 +70,7 @@ class PayerRefundMails:
         payer = await payer_in_record(self._queries, self._vault, record.value)
         if payer is None or not payer.email:
             return
-        # `box` is the current holder's encrypted contact data.
-        (holder,) = await decrypt_payloads(self._vault, registration.event, [registration.box])
+        (holder,) = await decrypt_payloads(self._vault, registration.event, [registration.payload])
         if holder is not None and holder.email == payer.email:
             return
         if await self._deliverability.delivery_problem(organizer, payer.email) in (
@@ -90,7 +89,7 @@ class PayerRefundMails:
             language,
             title=spec.title.best(language),
             amount=refunded,
-            practice=bool(record.value.in_test_mode),
+            test_mode=bool(record.value.in_test_mode),
             outcome=outcome,
         )
         # This key is stored: changing it would send these mails again.

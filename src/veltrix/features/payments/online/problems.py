@@ -11,11 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace as replace_fields
 
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordRefund
@@ -23,6 +22,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.statement import if_decided, statement_of
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.failed_refunds import FailedRefund, FailedRefunds
 from veltrix.features.payments.online.records import PaymentRecord, Submit
 from veltrix.features.payments.online.refunds import OnlineRefundProcessor
@@ -235,9 +235,7 @@ class PaymentProblemIndex:
         # `listed` remembers that the payment is indexed, so that a later call removes a solved problem.
         if _has_problem(payment) == payment.listed:
             return record
-        return (
-            await self._payments.change(record, replace_fields(payment, listed=not payment.listed)) or record
-        )
+        return await self._payments.change(record, replace(payment, listed=not payment.listed)) or record
 
     async def _write_indexes(self, record: Record[PaymentRecord]) -> None:
         organizer, event = record.document.organizer, record.document.event
@@ -304,7 +302,7 @@ class PaymentProblemIndex:
                 return False
             updated = draft.value.note_decision(decided) or registration
             failure.share = payment_share_of(failure.share.event, updated, draft.id)
-        manual_refund = replace_fields(refund, amount_minor=amount_minor, seen=True)
+        manual_refund = replace(refund, amount_minor=amount_minor, seen=True)
         await self._refunds.notify_payer(draft, manual_refund, failure.share)
         return True
 

@@ -12,7 +12,6 @@ and are idempotent, so callers repeat them after a crash or while the decision i
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -23,6 +22,7 @@ from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPa
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.orders.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import COMMAND_TOPIC, PaymentRecord
 from veltrix.features.registrations.booked_occurrences import (
     BookedOccurrence,
@@ -204,7 +204,7 @@ class Purchases:
                 record.id,
                 MoneySource.PROVIDER,
                 question=record.id,
-                practice=record.value.in_test_mode,
+                test_mode=record.value.in_test_mode,
                 moved=is_in_joint_mail or UNSET,  # suppresses the registration's own mail
                 payer=record.value.orders.get(registration.id, UNSET),
             )

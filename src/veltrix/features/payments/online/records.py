@@ -116,7 +116,7 @@ class OnlineRefund(msgspec.Struct):
     """Whether the refund failed while awaiting funds, or was refused for lack of funds."""
     is_external: bool = False
     """Whether the refund was made in the provider's dashboard."""
-    seat: int | UnsetType = UNSET
+    ticket_number: int | UnsetType = msgspec.field(default=UNSET, name="seat")
     """The number of the refunded ticket."""
 
     @property

@@ -1,7 +1,6 @@
 """Builds the commands that record an online refund in a registration.
 
-`BeginRefund` reserves the amount before the provider is called, and `EndRefund` records the result. Their
-`practice` field marks test mode.
+`BeginRefund` reserves the amount before the provider is called, and `EndRefund` records the result.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ def begin_command(
         MoneySource.PROVIDER,
         reference=record.id,
         payments=(record.id,),  # only the money of this online payment may be refunded
-        practice=record.value.in_test_mode is True,
+        test_mode=record.value.in_test_mode is True,
     )
 
 
@@ -39,5 +38,5 @@ def end_command(
         refund.amount_minor,
         MoneySource.PROVIDER,
         reference=record.id,
-        practice=record.value.in_test_mode is True,
+        test_mode=record.value.in_test_mode is True,
     )

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
@@ -21,6 +20,7 @@ from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import Command, QuestionPayment
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_cancelled
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import (
     ACCEPTED_REFUND_STATES,
     PART_SEPARATOR,

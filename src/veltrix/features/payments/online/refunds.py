@@ -20,7 +20,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from copy import deepcopy
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -28,6 +27,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.features.payments.online.failed_refunds import FailedRefunds
 from veltrix.features.payments.online.payer_mails import PayerRefundMails
@@ -428,7 +428,7 @@ class OnlineRefundProcessor:
             begin_command(draft, refund, share.registration),
             owed_only=not (is_by_organizer or (refund.reason is RefundReason.TOO_LATE and share.is_inactive)),
             accept_less=refund.accept_less,
-            seat=refund.seat,
+            ticket_number=refund.ticket_number,
             announced=_is_announced(draft.value, refund),
         )
         decided = await self._submit(draft, command, refund.id)

@@ -12,13 +12,13 @@ refund, and `undecided_minor` awaits the organizer's decision.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
 from veltrix.features.payments.online.refund_commands import begin_command, end_command
 from veltrix.features.payments.online.shares import PaymentShare, PaymentShareLookup

@@ -25,7 +25,7 @@ class StepInputs(NamedTuple):
         """Add the result of `OpenPayment`, unless that is an earlier request's or has another contact."""
         if isinstance(outcome, DecidedCommand) and outcome.result_fact and not outcome.replayed:
             opened = outcome.result_fact.fact.registration
-            if opened is not None and opened.box == payment.payer:
+            if opened is not None and opened.payload == payment.payer:
                 return self._replace(opened=opened)
         return StepInputs(self.account)
 

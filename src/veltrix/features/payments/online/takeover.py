@@ -337,7 +337,7 @@ class PaymentTakeover:
         payment.provider_id = provider_payment.id
         payment.at_door, payment.on_page = origin.at_door, bool(origin.language)
         if registration.holder == origin.holder:
-            payment.payer, payment.person = registration.box, registration.person
+            payment.payer, payment.person = registration.payload, registration.person
         if registration.booking is not UNSET and (
             shares.keys() - {registration.id} or is_incomplete(registration)
         ):

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import deepcopy
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.values import replace
 from veltrix.features.payments.online.accounts import StoredProviderAccount
 from veltrix.features.payments.online.lifecycle import OnlinePayments
 from veltrix.features.payments.online.problems import WaitingSum

@@ -16,7 +16,7 @@ from veltrix.features.events.operations import can_read_as_organizer
 from veltrix.foundation.commands.cache_updates import CacheUpdates
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.schemas.events import Seats, seats_out
+from veltrix.foundation.schemas.seat_counts import Seats, seats_out
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.event_streams import (
     EventStreamResponse,

@@ -18,7 +18,7 @@ from veltrix.foundation.commands.decisions import DecisionOperations
 from veltrix.foundation.commands.gateway import ReplyFuture
 from veltrix.foundation.commands.progress import PartitionProgress
 from veltrix.foundation.commands.submitter import CommandSubmitter
-from veltrix.foundation.schemas.events import AsOf
+from veltrix.foundation.schemas.seat_counts import AsOf
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.event_streams import (
     EventStreamResponse,

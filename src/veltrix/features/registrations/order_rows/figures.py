@@ -97,7 +97,7 @@ def rows_outdated_by(before: Event, after: Event) -> Label:
 def _validity(event: Event) -> tuple[object, ...]:
     """Return the parts of an event that decide whether its tickets can be used."""
     spec = event.spec
-    valid_days = {kind.key: kind.valid_days for kind in spec.categories if kind.valid_days is not None}
+    valid_days = {kind.key: kind.valid_days for kind in spec.ticket_types if kind.valid_days is not None}
     has_lost_days = any(day.cancelled or day.refund for day in spec.days)
     days = (spec.days, spec.slot_rows, spec.check_in_lists) if has_lost_days else None
     return event.status is EventStatus.CANCELLED, valid_days, days
@@ -149,17 +149,17 @@ def _ticket_figures(registration: Registration) -> _Figures:
     status, hour = registration.status, registration.decided_ms // HOUR_MS
     figures = defaultdict(int, {f"registrations/{status}": 1, f"hours/{hour}": 1})
     for ticket in registration.places() + registration.donations() if status in ACTIVE else ():
-        figures[f"with_ticket/{ticket.category}"] = 1
+        figures[f"with_ticket/{ticket.ticket_type}"] = 1
         if status is RegistrationStatus.ENTERED:
-            figures[f"entered/{ticket.category}"] += 1
+            figures[f"entered/{ticket.ticket_type}"] += 1
         elif status in SEATED and ticket.has_place:
-            figures[f"taken/{ticket.category}"] += 1
+            figures[f"taken/{ticket.ticket_type}"] += 1
             figures[f"ticket_hours/{hour}"] += ticket.admits
         # An add-on can be waitlisted although its order has seats.
         elif status in SEATED or (status is RegistrationStatus.WAITLISTED and ticket.has_place):
-            figures[f"waiting/{ticket.category}"] += 1
+            figures[f"waiting/{ticket.ticket_type}"] += 1
         if ticket.checked_in_ms is not None and ticket.has_place:
-            figures[f"checked_in/{ticket.category}"] += 1
+            figures[f"checked_in/{ticket.ticket_type}"] += 1
     return figures
 
 

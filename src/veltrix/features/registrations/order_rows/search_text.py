@@ -47,7 +47,7 @@ def search_text(order: Registration, data: PersonalData | None = None) -> Search
     if order.invoices:
         words += [invoice_mark(invoice.name) for invoice in order.invoices]
     if data:
-        words += [_words_of(person) for person in (data.person, *data.seats.values()) if person]
+        words += [_words_of(person) for person in (data.person, *data.tickets.values()) if person]
     codes = ["", order.id]
     for reference in map(str.lower, payment_references(order)) if order.item_numbers() else ():
         codes += reference, reference.replace("-", ""), *reference.split("-")
@@ -113,7 +113,7 @@ def _words_of(person: Person) -> str:
     for attendee in filter(None, person.attendees):
         texts += attendee.name, attendee.email or ""
     marks: list[str] = []
-    for answers in filter(None, (person.answers, *person.seat_answers)):
+    for answers in filter(None, (person.answers, *person.ticket_answers)):
         texts += map(_answer_text, answers.values())
         marks += _answer_marks(answers)
     return "\n".join((spellings(texts), *marks))

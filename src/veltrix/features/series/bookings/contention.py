@@ -82,7 +82,7 @@ class SeatContention:
             if booking is not None and booking.value.stage in _PROVISIONAL_STAGES:
                 seats.update(
                     _seats_by_pool(
-                        later_view.event.spec, [ticket.category for ticket in hold.places(with_ended=True)]
+                        later_view.event.spec, [ticket.ticket_type for ticket in hold.places(with_ended=True)]
                     )
                 )
         return seats

@@ -5,8 +5,8 @@ Correcting one of them is a `Transfer` command to the right address. It raises t
 counter, which invalidates the old secret link. A background job then corrects the other two.
 
 The job is saved before the first correction is submitted, so that a crash cannot lose it. It stores only the
-command's id, waits for the command's result, and reads both addresses from the encrypted personal data
-(`box`) in that result. Meanwhile, an uncorrected link gives no access to corrected registrations.
+command's id, waits for the command's result, and reads both addresses from the encrypted personal data in
+that result. Meanwhile, an uncorrected link gives no access to corrected registrations.
 """
 
 from __future__ import annotations
@@ -130,17 +130,22 @@ class EmailSync:
         ):
             yield
             return
-        params = EmailSyncParams(command.box.command, by_registrant=key is None)
+        params = EmailSyncParams(command.payload.command, by_registrant=key is None)
         if key is None:
             organizer = (await self._event_cache.find(registration.event)).event.organizer
             # Jobs run under an API key, so build an unstored one for the holder.
             key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=0)
         due_ms = self._clock.now_ms() + _POLL_MS
         job = await self._jobs.start(
-            key, self.job_kind, params, event=registration.event, dedup_key=command.box.command, due_ms=due_ms
+            key,
+            self.job_kind,
+            params,
+            event=registration.event,
+            dedup_key=command.payload.command,
+            due_ms=due_ms,
         )
         yield
-        if await self._queries.decision(command.box.command) is not None:
+        if await self._queries.decision(command.payload.command) is not None:
             await self._jobs.run_now(job, self._submitter.gateway.wait_default_s)
 
     async def step(self, context: _Context) -> NextStep:
@@ -179,7 +184,7 @@ class EmailSync:
         latest = await self._reload(after)
         source = latest or after
         *earlier_versions, current_person = await decrypt_payloads(
-            self._vault, source.registration.event, [before.box, after.box, source.box]
+            self._vault, source.registration.event, [before.payload, after.payload, source.payload]
         )
         if current_person is None:  # the person was erased
             return True
@@ -187,7 +192,7 @@ class EmailSync:
         for other in await self._related.contacts_of(after):
             if not context.key.can_access_event(other.registration.event):
                 continue
-            (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.box])
+            (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.payload])
             if person is not None and same_email(person.email, current_person.email):
                 corrected.append(other)
             elif person is not None and any(
@@ -280,7 +285,7 @@ class EmailSync:
             registration.id,
             cached_event.hashes.person(canonical_email(email) or ""),
             await self._submitter.encrypt(
-                corrected_person, registration.event, command_id, buyer.box.form_version
+                corrected_person, registration.event, command_id, buyer.payload.form_version
             ),
             corrects=True,
             follows=True,  # applies in any status

@@ -68,7 +68,7 @@ class BookingConfirmedMail(DirectMail):
     amount_label: str
     paid: str
     """The amount paid so far; empty if nothing was paid."""
-    practice: bool
+    test_mode: bool
     """Whether the booking was made in test mode."""
     bank_transfer: BankTransferView | None
     url: str

@@ -11,7 +11,6 @@ Callers may repeat their work after a crash, so a `dedup_key` makes sure that ea
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
 from functools import partial
 from itertools import starmap
 from typing import Final
@@ -26,6 +25,7 @@ from veltrix.domain.notices import was_paid
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import scheduled_for
+from veltrix.domain.values import replace
 from veltrix.features.events.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.features.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
@@ -349,9 +349,9 @@ class BookingMails:
             amount_label=("at_door" if at_door else "due") if due_minor else "",
             paid=_format_amount(paid_minor, booked, fmt) if paid_minor else "",
             missing_files=missing_files_text(
-                spec.form, first, replace(personal_data, seats={}), fmt.language
+                spec.form, first, replace(personal_data, tickets={}), fmt.language
             ),
-            practice=first.is_test_mode,
+            test_mode=first.is_test_mode,
             instructions=presentation.for_holder(event, first, languages=(fmt.language,)).instructions,
             bank_transfer=shared_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),

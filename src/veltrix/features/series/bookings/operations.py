@@ -12,7 +12,6 @@ waits until Ada's hold is released, and makes another attempt with a new booking
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from itertools import compress
 from typing import Annotated, Final
 
@@ -28,6 +27,7 @@ from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 from veltrix.features.events.seat_availability import SeatAvailability
 from veltrix.features.registrations.register import RegisterHandler
 from veltrix.features.series.bookings.contention import SeatContention
@@ -48,7 +48,7 @@ from veltrix.foundation.schemas.registration_requests import (
     Contact,
     FormVersion,
     RegisterBody,
-    SeatIn,
+    TicketIn,
 )
 from veltrix.foundation.web.authentication import require_scope
 from veltrix.foundation.web.authorization import Audience
@@ -76,7 +76,9 @@ class DateIn(msgspec.Struct, forbid_unknown_fields=True):
     """One date of a booking: an event and the requested seats."""
 
     event: EventId
-    seats: Annotated[list[SeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
+    tickets: Annotated[list[TicketIn], Meta(min_length=1, max_length=limits.TICKETS_PER_REGISTRATION_MAX)] = (
+        msgspec.field(name="seats")
+    )
     answers: Answers = {}
     form_version: FormVersion | None = None
     access_code: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
@@ -91,7 +93,7 @@ class BookingBody(msgspec.Struct, forbid_unknown_fields=True):
     dates: Annotated[list[DateIn], Meta(min_length=1, max_length=limits.BOOKED_DATES_MAX)]
     payment: PaymentMethod | UnsetType = UNSET
     invoice: Buyer | UnsetType = UNSET
-    same_spots: bool | UnsetType = UNSET
+    same_seats: bool | UnsetType = msgspec.field(default=UNSET, name="same_spots")
 
 
 class DateOut(msgspec.Struct):
@@ -252,7 +254,7 @@ class BookingOperations:
                 await self._build_envelope(request, identity, cached, body, envelopes, booking_id)
             )
         await self._set_refund_lead_times(cached_events, envelopes)
-        if body.same_spots:
+        if body.same_seats:
             await self._request_same_seats(cached_events, envelopes, record)
         for cached, envelope in zip(cached_events, envelopes, strict=True):
             await self._submitter.gateway.require_rules_for(cached.partition, envelope.body)
@@ -268,7 +270,7 @@ class BookingOperations:
         result. Raises `Problem` overloaded if that still depends on provisional holds at `until_s`."""
         specs = {cached.event.id: cached.event.spec for cached in cached_events}
         ticket_types_by_event = {
-            date.event: [ticket.category for ticket in with_whole_groups(specs[date.event], date.seats)]
+            date.event: [ticket.ticket_type for ticket in with_whole_groups(specs[date.event], date.tickets)]
             for date in body.dates
         }
         while refused_event := _retriable_event(record.value):
@@ -322,7 +324,7 @@ class BookingOperations:
         commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
         occupancy = await self._availability.common_occupancy([cached.event for cached in cached_events])
         spec = cached_events[0].event.spec
-        type_keys = spec.without_donations(commands[0].categories)
+        type_keys = spec.without_donations(commands[0].ticket_types)
         # Find the pool of reserved seats for each ticket. A ticket that needs no reserved seat has none.
         pool_per_ticket = [occupancy.hall.pool_of(spec.ticket_type(key)) for key in type_keys]
         seated_pools = list(filter(None, pool_per_ticket))
@@ -336,10 +338,10 @@ class BookingOperations:
             return
         requested_seats = [pool and next(seats, None) for pool in pool_per_ticket]
         for command in commands:
-            if not command.spots and len(spec.without_donations(command.categories)) == len(type_keys):
+            if not command.seats and len(spec.without_donations(command.ticket_types)) == len(type_keys):
                 remaining = iter(requested_seats)
-                command.spots = tuple(
-                    None if spec.is_donation(key) else next(remaining) for key in command.categories
+                command.seats = tuple(
+                    None if spec.is_donation(key) else next(remaining) for key in command.ticket_types
                 )
 
     async def _refusal_faults(self, booking: Booking, language: str) -> list[FieldFault]:
@@ -402,12 +404,12 @@ class BookingOperations:
             event = cached.event
             spec = cached.event.spec
             is_separate = event.has_pending_draw or spec.needs_approval_for(
-                [ticket.category for ticket in occurrence.seats]
+                [ticket.ticket_type for ticket in occurrence.tickets]
             )
             transfer = spec.payment.transfer if spec.payment else None
             by_transfer = _payment_method(spec, body.payment, self._clock.now_ms()) is PaymentMethod.TRANSFER
             if transfer and by_transfer and await self._series_reader.is_sold_individually(event):
-                accounts.append((transfer.iban, spec.categories[0].currency))
+                accounts.append((transfer.iban, spec.ticket_types[0].currency))
                 is_separate = is_separate or accounts[-1] != accounts[0]
             if is_separate:
                 faults.append(
@@ -419,7 +421,7 @@ class BookingOperations:
         """Raise `Problem` if the tickets are for a part of a course, which is sold only as a whole."""
         required_ids = set[str]()
         for cached, occurrence in zip(cached_events, body.dates, strict=True):
-            is_donation = cached.event.spec.are_donations(ticket.category for ticket in occurrence.seats)
+            is_donation = cached.event.spec.are_donations(ticket.ticket_type for ticket in occurrence.tickets)
             if not is_donation and cached.event.id not in required_ids:
                 required_ids.update(await self._series_reader.course_events(cached.event))
         if not required_ids <= {cached.event.id for cached in cached_events}:
@@ -445,7 +447,7 @@ class BookingOperations:
         method = _payment_method(spec, body.payment, self._clock.now_ms())
         register_body = RegisterBody(
             body.contact,
-            occurrence.seats,
+            occurrence.tickets,
             occurrence.answers,
             occurrence.form_version,
             occurrence.access_code,

@@ -77,9 +77,8 @@ class RelatedRegistrations:
         # registration only since a later version received it from somebody else.
         if registration.held_since(version_when_held(buyer)) != 1:
             return successor_ids
-        # The registration was booked with a pass; `card` is the id of the pass's registration.
         if registration.visit is not UNSET:
-            pass_id = registration.visit.card
+            pass_id = registration.visit.pass_id
             return [pass_id, *await self._pass_registrations(event.organizer, pass_id)]
         predecessors = await self._rebooked_from(event, registration)
         rebooking_ids = [*successor_ids, *(replaced.id for replaced in predecessors)]

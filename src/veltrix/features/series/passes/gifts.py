@@ -48,7 +48,9 @@ class Gifts:
     async def _given(self, access: RegistrationAccess) -> list[Registration]:
         """Return the active passes that others hold, and that are charged to the caller's order."""
         spec, own = access.cached_event.event.spec, access.registration
-        is_buyer = access.seat is None and (access.former_holder or access.holder in (None, own.holder))
+        is_buyer = access.ticket_number is None and (
+            access.former_holder or access.holder in (None, own.holder)
+        )
         if not (
             spec.sells_passes
             and is_buyer

@@ -1,8 +1,8 @@
 """API operations on a purchased pass: read its balance, book a visit, correct it, or withdraw from buying it.
 
-Ada buys a ten-visit pass (in the API, a "card") for a weekly class. The pass is a registration at a separate
-event that only sells passes. Each class that she books with it uses up one visit, and gives her another
-registration, at that occurrence of the series.
+Ada buys a ten-visit pass for a weekly class. The pass is a registration at a separate event that only sells
+passes. Each class that she books with it uses up one visit, and gives her another registration, at that
+occurrence of the series.
 
 In each operation, `access.registration` is the pass, and `access.cached_event` is the event that sold it.
 `access.link` is the holder's secret link, or None if the organizer calls.
@@ -35,6 +35,7 @@ from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.series.passes.gifts import Gifts
 from veltrix.features.series.passes.visits import ROUTE, Visit, VisitIn, VisitStage
 from veltrix.features.series.passes.visits import PassVisits as Visits
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.foundation.jobs.system_commands import FENCED
@@ -74,7 +75,8 @@ class VisitOut(msgspec.Struct):
     idempotency_key: str | UnsetType = UNSET
 
 
-class CardOut(msgspec.Struct):
+@published_as("CardOut")
+class PassOut(msgspec.Struct):
     """The balance of a pass. `begins_at`: dates before that cannot be booked, because the buyer can still
     withdraw and did not ask to begin at once. `withdraw_until` is null once it is too late for that."""
 
@@ -88,11 +90,12 @@ class CardOut(msgspec.Struct):
     next_cursor: str | None = None
 
 
-class CardChange(msgspec.Struct, forbid_unknown_fields=True):
+@published_as("CardChange")
+class PassChange(msgspec.Struct, forbid_unknown_fields=True):
     """A correction to a pass. `more` adds visits, or removes them if negative. Without `valid_until`, the
     original expiry applies."""
 
-    more: Annotated[int, Meta(ge=-limits.CARD_VISITS_MAX, le=limits.CARD_VISITS_MAX)] = 0
+    more: Annotated[int, Meta(ge=-limits.PASS_VISITS_MAX, le=limits.PASS_VISITS_MAX)] = 0
     valid_until: Instant | None = None
 
 
@@ -132,7 +135,7 @@ class PassOperations:
         returns="The pass and its visits, the newest first",
         problems=(*REGISTRATION_READ_ERRORS, "no_card"),
     )
-    async def read(self, access: RegistrationAccess) -> CardOut:
+    async def read(self, access: RegistrationAccess) -> PassOut:
         return await self.pass_out(access)
 
     @Operation(
@@ -156,19 +159,19 @@ class PassOperations:
             "upgrade_in_progress",
             Refusal.UNKNOWN_EVENT,
             Refusal.NOT_CONFIRMED,
-            Refusal.PRACTICE_TICKET,
-            Refusal.CARD_USED_UP,
+            Refusal.TEST_MODE_TICKET,
+            Refusal.PASS_USED_UP,
             Refusal.NOT_OPEN,
             Refusal.WINDOW_NOT_OPEN_YET,
             Refusal.WINDOW_OVER,
             Refusal.ACCESS_CODE_REQUIRED,
-            Refusal.UNKNOWN_CATEGORY,
-            Refusal.CATEGORY_NOT_ON_SALE,
+            Refusal.UNKNOWN_TICKET_TYPE,
+            Refusal.TICKET_TYPE_NOT_ON_SALE,
             Refusal.SLOT_NOT_OFFERED,
             Refusal.ADDON_NOT_ALLOWED,
             Refusal.PAYMENT_REFUSED,
             Refusal.ALREADY_REGISTERED,
-            Refusal.SEATS_PER_PERSON,
+            Refusal.TICKETS_PER_PERSON,
             Refusal.FULL,
         ),
     )
@@ -196,7 +199,7 @@ class PassOperations:
         """Book an occurrence for the holder of a pass. Raises `Problem`."""
         visit_pass = access.registration
         occurrence = await self.occurrence_for(access, choice.event)
-        if choice.spot and not ((hall := hall_of(occurrence.event.spec)) and choice.spot in hall.seats):
+        if choice.seat and not ((hall := hall_of(occurrence.event.spec)) and choice.seat in hall.seats):
             raise invalid_body(FieldFault("/spot", "no_spot"))
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if decrypted.person is None:
@@ -244,7 +247,7 @@ class PassOperations:
         problems=(*REGISTRATION_CHANGE_ERRORS, "organizers_only", "no_card", "upgrade_in_progress"),
     )
     async def correct(
-        self, request: HttpRequest, body: CardChange, access: RegistrationAccess
+        self, request: HttpRequest, body: PassChange, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         _require_pass(access)
         until_ms = None if body.valid_until is None else parse_instant(body.valid_until)
@@ -287,7 +290,7 @@ class PassOperations:
         command = await self.visits.build_withdrawal(access.cached_event, access.registration)
         return await self._registrations.submit_action(request, "withdraw", access, command, body)
 
-    async def pass_out(self, access: RegistrationAccess) -> CardOut:
+    async def pass_out(self, access: RegistrationAccess) -> PassOut:
         """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""
         _require_pass(access)
         visit_pass = access.registration
@@ -301,7 +304,7 @@ class PassOperations:
         begins_ms = self.earliest_start_ms(access, begins_early=begins_early)
         list_visits = self.visits.used_visits if access.link is None else self.visits.holder_visits
         visits = await list_visits(cached_event.event.organizer, visit_pass)
-        return CardOut(
+        return PassOut(
             visits=total_visits(spec, visit_pass),
             used=len(pass_state(visit_pass).uses),
             left=visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0,

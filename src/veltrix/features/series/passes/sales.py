@@ -4,8 +4,6 @@ An organizer offers "10 visits for €90" for a weekly class. A background job t
 the sale, with that offer as a ticket type, so that payment, invoices and refunds work as for any ticket. Each
 further offer adds a ticket type. The sale inherits settings such as payment methods from the class (see
 `sync.py`).
-
-The API and stored fields call a pass a "card". `Series.card` is the sale's event id.
 """
 
 from __future__ import annotations
@@ -26,6 +24,7 @@ from veltrix.features.series.occurrence_generator import series_api_key, series_
 from veltrix.features.series.passes.labels import pass_summary, pass_text
 from veltrix.features.series.passes.sync import PassSaleSync, pass_sale_fields, pass_tax
 from veltrix.features.series.records import PassSaleSettings, Series, SeriesStore
+from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.api_requests import JobApiClient
@@ -52,35 +51,40 @@ _SLUG_ATTEMPTS: Final = 20
 _SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
 
 
-class CardOffer(msgspec.Struct, forbid_unknown_fields=True):
+@published_as("CardOffer")
+class PassOffer(msgspec.Struct, forbid_unknown_fields=True):
     """A pass to sell: `visits` to any dates of the series, within `months` after it was bought. `ticket` is
     the category that each visit books; default: the first one. Holders can give away a pass with one
     visit."""
 
-    visits: Annotated[int, Meta(ge=1, le=limits.CARD_VISITS_MAX)]
+    visits: Annotated[int, Meta(ge=1, le=limits.PASS_VISITS_MAX)]
     price: PriceIn
-    months: Annotated[int, Meta(ge=1, le=limits.CARD_MONTHS_MAX)] = 12
-    ticket: Annotated[str, Meta(min_length=1, max_length=64)] | None = None
+    months: Annotated[int, Meta(ge=1, le=limits.PASS_MONTHS_MAX)] = 12
+    visit_ticket_type: Annotated[str, Meta(min_length=1, max_length=64)] | None = msgspec.field(
+        default=None, name="ticket"
+    )
 
 
-class OfferedCard(msgspec.Struct):
+@published_as("OfferedCard")
+class OfferedPass(msgspec.Struct):
     """A kind of pass. Its price, title and sale are set through its category in the event."""
 
-    category: str
+    ticket_type: str = msgspec.field(name="category")
     visits: int
     months: int
-    ticket: str
+    visit_ticket_type: str = msgspec.field(name="ticket")
     price: Price
 
 
-class CardSaleOut(msgspec.Struct):
+@published_as("CardSaleOut")
+class PassSaleOut(msgspec.Struct):
     """The passes of a series. `event` sells them, on its page `url`; both are null before the first offer.
     The counts cover all active passes; visits of expired ones are not `left`. `open`: people can buy one
     now."""
 
     event: str | None
     url: str | None
-    offers: list[OfferedCard]
+    offers: list[OfferedPass]
     sold: int
     visits: int
     used: int
@@ -90,10 +94,10 @@ class CardSaleOut(msgspec.Struct):
 
 
 class PassOfferParams(msgspec.Struct):
-    """Job parameters for offering a pass: the fields of `CardOffer`, plus the VAT fields of a ticket type."""
+    """Job parameters for offering a pass: the fields of `PassOffer`, plus the VAT fields of a ticket type."""
 
     series: str
-    ticket: str
+    visit_ticket_type: str = msgspec.field(name="ticket")
     visits: int
     months: int
     price: PriceIn
@@ -140,7 +144,7 @@ class PassSaleOperations:
         returns="The passes",
         problems=("unknown_series",),
     )
-    async def read(self, organizer: str, series_id: str) -> CardSaleOut:
+    async def read(self, organizer: str, series_id: str) -> PassSaleOut:
         return await self.summarize(await self._store.find(organizer, series_id))
 
     @Operation(
@@ -158,16 +162,16 @@ class PassSaleOperations:
         problems=("unknown_series", "overloaded", "upgrade_in_progress"),
     )
     async def offer(
-        self, request: HttpRequest, organizer: str, key: ApiKey, series_id: str, body: CardOffer
-    ) -> Created[CardSaleOut]:
+        self, request: HttpRequest, organizer: str, key: ApiKey, series_id: str, body: PassOffer
+    ) -> Created[PassSaleOut]:
         """Add a kind of pass, and wait for the job that does it."""
         series = (await self._store.find(organizer, series_id)).value
         ticket_types = (await self._sync.current_settings(organizer, series)).tickets
-        ticket_type_key = body.ticket or next(iter(ticket_types))
+        ticket_type_key = body.visit_ticket_type or next(iter(ticket_types))
         if ticket_type_key not in ticket_types:
             raise invalid_body(FieldFault("/ticket", "no_choice"))
         sale = await self._sale_for(series, body.price)
-        if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
+        if sale is not None and (currency := sale.spec.ticket_types[0].currency) != body.price.currency:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
         if body.visits == 1 and series.events:
             await self._gateway.require_rules(partition_of(series.events[-1]), Fix.GIFT_PASSES.since)
@@ -187,11 +191,11 @@ class PassSaleOperations:
         summary = await self.summarize(await self._store.find(organizer, series_id))
         return created_response(summary, f"/v1/series/{series_id}/cards")
 
-    async def summarize(self, record: Record[Series]) -> CardSaleOut:
+    async def summarize(self, record: Record[Series]) -> PassSaleOut:
         """The passes on offer, and the totals of passes sold and visits used."""
         queries, series = self._queries, record.value
-        view = await queries.event(series.card) if series.card else None
-        summary = CardSaleOut(event=None, url=None, offers=[], sold=0, visits=0, used=0, left=0)
+        view = await queries.event(series.pass_event) if series.pass_event else None
+        summary = PassSaleOut(event=None, url=None, offers=[], sold=0, visits=0, used=0, left=0)
         if view is None:
             return summary
         spec, summary.open = view.event.spec, view.event.status is EventStatus.OPEN
@@ -200,24 +204,24 @@ class PassSaleOperations:
             f"{self._settings.current.base_url}/e/{view.event.organizer}/{spec.slug}",
         )
         summary.offers = [
-            OfferedCard(
+            OfferedPass(
                 ticket_type.key,
-                ticket_type.card.visits,
-                ticket_type.card.months,
-                ticket_type.card.ticket,
+                ticket_type.pass_terms.visits,
+                ticket_type.pass_terms.months,
+                ticket_type.pass_terms.visit_ticket_type,
                 Price(ticket_type.price_minor, ticket_type.currency),
             )
-            for ticket_type in spec.categories
-            if ticket_type.card is not None
+            for ticket_type in spec.ticket_types
+            if ticket_type.pass_terms is not None
         ]
         await self._add_totals(summary, view.event)
         for sale in await self._store.pass_sales.records.load_all(view.event.organizer, about=record.id):
-            earlier = None if sale.id == series.card else await queries.event(sale.id)
+            earlier = None if sale.id == series.pass_event else await queries.event(sale.id)
             if earlier and earlier.event.status is EventStatus.ENDED:
                 await self._add_totals(summary, earlier.event)
         return summary
 
-    async def _add_totals(self, summary: CardSaleOut, sale: Event) -> None:
+    async def _add_totals(self, summary: PassSaleOut, sale: Event) -> None:
         spec, now_ms = sale.spec, self._clock.now_ms()
         async for registration in all_registrations(self._queries, Filter(sale.id)):
             if registration.status is RegistrationStatus.CONFIRMED:
@@ -238,8 +242,8 @@ class PassSaleOperations:
             sale_id = await self._create_sale(context, params.series, series, settings)
 
             def change(current: Series) -> Series:
-                # `card_model` remembers the inherited settings, so that later changes can be detected.
-                return msgspec.structs.replace(current, card=sale_id, card_model=settings)
+                # `pass_settings` remembers the inherited settings, so that later changes can be detected.
+                return msgspec.structs.replace(current, pass_event=sale_id, pass_settings=settings)
 
             await self._sync.sync_if_changed(await self._store.update(organizer, params.series, change))
             return Step.DONE
@@ -247,7 +251,7 @@ class PassSaleOperations:
             await self._sync.resume(sale, params.series, await self._sync.current_settings(organizer, series))
             return Step.CONTINUE
         languages = await self._sync.languages(organizer, sale.spec.languages)
-        settings = series.card_model or await self._sync.current_settings(organizer, series)
+        settings = series.pass_settings or await self._sync.current_settings(organizer, series)
         ticket_type = _pass_ticket_type(
             series, settings, params, f"visits-{params.visits}-{context.id[-6:]}", languages
         )
@@ -264,12 +268,12 @@ class PassSaleOperations:
 
     async def _sale_for(self, series: Series, price: PriceIn) -> Event | None:
         """Return the event to which a new offer is added, or None if the offer needs a new one."""
-        view = await self._queries.event(series.card) if series.card else None
+        view = await self._queries.event(series.pass_event) if series.pass_event else None
         if view is None or view.event.status is EventStatus.CANCELLED:
             return None
         sale = view.event
         can_continue = sale.status is not EventStatus.ENDED or (
-            sale.spec.categories[0].currency == price.currency
+            sale.spec.ticket_types[0].currency == price.currency
             and not await self._store.pass_sales.is_stopped(sale)
             and await self._sync.can_resume(sale)
         )
@@ -329,11 +333,11 @@ def _pass_ticket_type(
     return {
         "key": key,
         "title": pass_text("gift" if params.visits == 1 else "kind", languages, visits=params.visits),
-        "summary": pass_summary(params.months, series.ticket_name(params.ticket), languages),
+        "summary": pass_summary(params.months, series.ticket_name(params.visit_ticket_type), languages),
         "price": params.price,
         "tax_percent": params.tax_percent,
         "tax_parts": params.tax_parts,
         "pools": [_POOL],
-        "needs_code": params.ticket in settings.locked,
-        "card": {"visits": params.visits, "months": params.months, "ticket": params.ticket},
+        "needs_code": params.visit_ticket_type in settings.locked,
+        "card": {"visits": params.visits, "months": params.months, "ticket": params.visit_ticket_type},
     }

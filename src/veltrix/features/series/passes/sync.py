@@ -1,11 +1,11 @@
 """Keeps the sale of a series' multi-visit passes in line with the series' occurrences.
 
-Passes (stored as `card`) are sold through a separate event, the sale. It inherits the occurrences' VAT,
-payment methods, questions and access codes, and is open while occurrences are on sale.
+Passes are sold through a separate event, the sale. It inherits the occurrences' VAT, payment methods,
+questions and access codes, and is open while occurrences are on sale.
 
 A sync is a three-way merge. Suppose that the occurrences begin to accept bank transfers. The current settings
-then differ from those of the last sync (`Series.card_model`), and a job patches the sale. If the sale's own
-payment methods also differ from the last sync, the organizer has edited them, and they are left alone.
+then differ from those of the last sync (`Series.pass_settings`), and a job patches the sale. If the sale's
+own payment methods also differ from the last sync, the organizer has edited them, and they are left alone.
 
 The sale ends when the last occurrence starts. A new occurrence resumes it, but leaves it closed if the
 organizer had stopped it.
@@ -17,7 +17,6 @@ inherited access code unlocks the pass, but gives no discount.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import datetime, timedelta
 from hashlib import blake2b
 from typing import Any, Final
@@ -36,6 +35,7 @@ from veltrix.domain.events.event import (
 from veltrix.domain.events.local_times import local_time
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 from veltrix.features.events.copies import body_of_spec
 from veltrix.features.series.occupancy import PUBLISHED_STATUSES
 from veltrix.features.series.occurrence_generator import (
@@ -124,7 +124,7 @@ class PassSaleSync:
         """
         now_ms = self._clock.now_ms()
         # A postponed occurrence keeps a sale going, but starts none.
-        was_on_sale = series.card_model is None or series.card_model.on_sale
+        was_on_sale = series.pass_settings is None or series.pass_settings.on_sale
         occurrences = [date for date in active_occurrences(series, now_ms) if was_on_sale or not date.undated]
         is_endless = not is_finite(series.calendar, series.zone)
         occurrence_body = series.template
@@ -162,25 +162,24 @@ class PassSaleSync:
     async def sync_if_changed(self, record: Record[Series]) -> None:
         """Start the sync job if the series sells passes and the inherited settings have changed."""
         series = record.value
-        # `card` is the sale's event id.
-        if not series.card:
+        if not series.pass_event:
             return
         settings = await self.current_settings(record.document.organizer, series)
-        if series.card_model is None:  # created by a release that did not store the settings
-            await self._store.records.change(record, msgspec.structs.replace(series, card_model=settings))
+        if series.pass_settings is None:  # created by a release that did not store the settings
+            await self._store.records.change(record, msgspec.structs.replace(series, pass_settings=settings))
             return
-        view = await self._queries.event(series.card)
+        view = await self._queries.event(series.pass_event)
         if view and view.event.status is EventStatus.ENDED:
             if not await self._should_resume(view.event, settings):
                 return
         elif view and _is_ending(view.event, self._clock.now_ms()):
             return  # the reaction to the sale's end comes here again
-        elif _without_wording(settings) == _without_wording(series.card_model):
+        elif _without_wording(settings) == _without_wording(series.pass_settings):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
         api_key = series_api_key(record.document.organizer, record.id)
-        # `card_changes` counts the syncs, so that a return to earlier settings also starts a job.
-        idempotency_key = f"{series.card_changes} {digest}"
+        # `pass_sync_count` counts the syncs, so that a return to earlier settings also starts a job.
+        idempotency_key = f"{series.pass_sync_count} {digest}"
         await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), dedup_key=idempotency_key)
 
     async def step(self, context: _Context) -> NextStep:
@@ -191,8 +190,8 @@ class PassSaleSync:
         nothing."""
         series = (await self._store.find(context.organizer, series_id)).value
         new_settings = await self.current_settings(context.organizer, series)
-        view = await self._queries.event(series.card)
-        old_settings = series.card_model
+        view = await self._queries.event(series.pass_event)
+        old_settings = series.pass_settings
         if view and view.event.status is EventStatus.ENDED:
             if await self._should_resume(view.event, new_settings):
                 await self.resume(view.event, series_id, new_settings)
@@ -200,7 +199,7 @@ class PassSaleSync:
             new_settings = old_settings or new_settings  # an ended sale accepts no changes
         elif view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
-            path = f"/v1/events/{series.card}"
+            path = f"/v1/events/{series.pass_event}"
             membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
             options: dict[str, object] = {"full_refund_until": None}
@@ -211,7 +210,7 @@ class PassSaleSync:
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(context, "PATCH", path, {name: value} | options, membership)
             if old_settings.on_sale and not new_settings.on_sale:
-                await self._submit(await self._event_cache.latest(series.card), CloseEvent())
+                await self._submit(await self._event_cache.latest(series.pass_event), CloseEvent())
             elif new_settings.on_sale != old_settings.on_sale and not await self._store.pass_sales.is_stopped(
                 view.event
             ):
@@ -219,7 +218,7 @@ class PassSaleSync:
 
         def change(current: Series) -> Series:
             return msgspec.structs.replace(
-                current, card_model=new_settings, card_changes=current.card_changes + 1
+                current, pass_settings=new_settings, pass_sync_count=current.pass_sync_count + 1
             )
 
         # The occurrences may have changed again while this job ran.
@@ -247,7 +246,7 @@ class PassSaleSync:
         inherited = await self._settings_at_end(sale, series) or settings
         closed = msgspec.structs.replace(inherited, last=settings.last, on_sale=False)
         await self._store.update(
-            sale.organizer, series_id, lambda current: msgspec.structs.replace(current, card_model=closed)
+            sale.organizer, series_id, lambda current: msgspec.structs.replace(current, pass_settings=closed)
         )
         now = local_time(self._clock.now_ms(), sale.spec.time_zone)
         starts = sale.spec.starts_local if _sale_end(settings, sale.spec.starts_local) > now else now
@@ -272,7 +271,7 @@ class PassSaleSync:
                 if view and not is_manually_edited(date, view):
                     body = await self._body_of(view.event)
                     return await self._settings_of(sale.organizer, body, date.starts, on_sale=False)
-        return series.card_model
+        return series.pass_settings
 
     async def _submit(self, sale: CachedEvent, command: CloseEvent | ChangeEvent) -> Refusal | None:
         name = _command_name(type(command), sale.event.version)
@@ -361,7 +360,7 @@ def _last_start(series: Series, now_ms: int) -> str:
     """Return `PassSaleSettings.last` for a finite series. A sale's end cannot move into the past."""
     upcoming = upcoming_occurrences(series, now_ms)
     if not upcoming:
-        return series.card_model.last if series.card_model else ""
+        return series.pass_settings.last if series.pass_settings else ""
     return "" if any(occurrence.undated for occurrence in upcoming) else upcoming[-1].starts
 
 

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import replace
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -43,6 +42,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import consumes_visit, is_late_cancellation, pass_ids, pass_state, pass_terms_of
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 from veltrix.features.registrations.booked_occurrences import is_same_person
 from veltrix.features.registrations.register import RegisterHandler
 from veltrix.features.registrations.transfers import follow_transfers
@@ -59,8 +59,8 @@ from veltrix.foundation.schemas.registration_requests import (
     Contact,
     Key,
     RegisterBody,
-    SeatIn,
     SeatKey,
+    TicketIn,
     TimedAddOnIn,
     escape_pointer,
 )
@@ -99,7 +99,7 @@ class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
 
     event: Annotated[str, Meta(max_length=64, examples=["evt_0123456789abcdef0123456789abcdef"])]
     slot: Key | UnsetType = UNSET
-    spot: SeatKey | UnsetType = UNSET
+    seat: SeatKey | UnsetType = msgspec.field(default=UNSET, name="spot")
     addons: Annotated[list[Key], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] | UnsetType = UNSET
     timed_addons: (
         Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
@@ -110,7 +110,7 @@ class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
 class Visit(msgspec.Struct):
     """The stored progress of booking one occurrence with a pass."""
 
-    card: str
+    pass_id: str = msgspec.field(name="card")
     """The id of the registration that holds the pass."""
     sale: str
     """The id of the event that sold the pass."""
@@ -226,7 +226,7 @@ class PassVisits:
         seat_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
         command = self._submitter.command_id(seat_request, occurrence)
         visit = Visit(
-            card=visit_pass.id,
+            pass_id=visit_pass.id,
             sale=visit_pass.event,
             date=event.id,
             booked_start_ms=known_or(event.spec.starts_ms(), now_ms),
@@ -259,9 +259,9 @@ class PassVisits:
         now_ms = self._clock.now_ms()
         for use in pass_state(visit_pass).uses:
             ticket = tickets.get(use.id)
-            pass_id = ticket.visit.card if ticket is not None and ticket.visit else visit_pass.id
+            pass_id = ticket.visit.pass_id if ticket is not None and ticket.visit else visit_pass.id
             visit = Visit(
-                card=pass_id,
+                pass_id=pass_id,
                 sale=visit_pass.event,
                 date=use.event,
                 booked_start_ms=use.starts_ms,
@@ -286,7 +286,7 @@ class PassVisits:
         return [
             record
             for record in records
-            if record.value.card == visit_pass.id
+            if record.value.pass_id == visit_pass.id
             and (
                 not visit_pass.is_passed_on or await self.holder_ticket(record.value, visit_pass) is not None
             )
@@ -443,7 +443,7 @@ class PassVisits:
         Return None if the visit was credited back, or was not charged when the buyer withdrew from the
         purchase.
         """
-        candidates = [record.value.card]
+        candidates = [record.value.pass_id]
         while candidates:
             visit_pass = await self._queries.registration(candidates.pop())
             if visit_pass is None:
@@ -457,7 +457,7 @@ class PassVisits:
         self, record: Record[Visit], ticket: Registration, occurrence: CachedEvent
     ) -> bool:
         """Cancel a visit's ticket. False if that is not decided yet, or a ticket transfer came first."""
-        visit_pass = await self._queries.registration(record.value.card)
+        visit_pass = await self._queries.registration(record.value.pass_id)
         is_announced = (  # by the mail about the cancelled pass
             visit_pass is not None
             and visit_pass.status is RegistrationStatus.CANCELLED
@@ -504,7 +504,7 @@ class PassVisits:
         yet."""
         visit = record.value
         sale = await self._event_cache.latest(visit.sale)
-        command = UsePass(visit.card, record.id, visit.date, visit.booked_start_ms)
+        command = UsePass(visit.pass_id, record.id, visit.date, visit.booked_start_ms)
         result = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
         return None if result is None else result.decision
 
@@ -549,7 +549,7 @@ class PassVisits:
         Return None if the pass has since been cancelled or transferred, or its holder erased.
         """
         visit = record.value
-        visit_pass = await self._queries.registration(visit.card)
+        visit_pass = await self._queries.registration(visit.pass_id)
         if visit_pass is None or visit_pass.status not in ACTIVE or visit_pass.holder != visit.holder:
             return None
         try:
@@ -571,13 +571,13 @@ class PassVisits:
         if (person := decrypted.person) is None:
             raise Problem("person_erased")
         choice = visit.choice or VisitIn(visit.date)
-        ticket = SeatIn(
-            pass_terms[0].ticket,
-            answers=person.seat_answers[0] if person.seat_answers else None,
+        ticket = TicketIn(
+            pass_terms[0].visit_ticket_type,
+            answers=person.ticket_answers[0] if person.ticket_answers else None,
             addons=choice.addons,
             slot=choice.slot,
             timed_addons=choice.timed_addons,
-            spot=choice.spot,
+            seat=choice.seat,
         )
         body = RegisterBody(
             Contact(person.name, person.email, person.locale or None), [ticket], person.answers
@@ -615,9 +615,11 @@ def _subjects_of(numbered: NumberedFact) -> tuple[str, ...] | None:
         return (fact.event,) if fact.kind in (FactKind.EVENT_CANCELLED, FactKind.EVENT_DELETED) else None
     if registration.visit:
         # A check-in keeps a ticket valid although its pass is cancelled.
-        may_end = registration.status not in ACTIVE or fact.kind is FactKind.SEAT_CHECK_IN_UNDONE
+        may_end = registration.status not in ACTIVE or fact.kind is FactKind.TICKET_CHECK_IN_UNDONE
         return (registration.visit.id,) if may_end else None
-    if registration.card:  # if the pass has ended, the tickets that it paid for may have to be cancelled
+    if (
+        registration.pass_state
+    ):  # if the pass has ended, the tickets that it paid for may have to be cancelled
         return None if fact.reason == VISIT_USED else pass_ids(registration)
     if fact.kind is FactKind.REGISTRATION_CANCELLED and not registration.has_price():
         return (fact.event,)  # see `_is_cancelled_after_transfer`
@@ -633,7 +635,7 @@ def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:
     """Remove the answers that the date's form does not accept. Returns whether there were any."""
     refused = {fault.field for fault in problem.errors}
     has_dropped = False
-    for pointer, answers in ("", body.answers), ("/seats/0", body.seats[0].answers or {}):
+    for pointer, answers in ("", body.answers), ("/seats/0", body.tickets[0].answers or {}):
         for key in [key for key in answers if f"{pointer}/answers/{escape_pointer(key)}" in refused]:
             del answers[key]
             has_dropped = True

@@ -48,14 +48,14 @@ class RegistrationCopier:
             copied = replace(
                 person,
                 attendees=_select(person.attendees, indexes),
-                seat_answers=_select(person.seat_answers, indexes),
+                ticket_answers=_select(person.ticket_answers, indexes),
                 consents=list(_copied_consents(person, old, spec.form)),
                 combined="",
             )
             return await self._encrypt(copied, target, command_id)
 
         contact = await copy_holder(data.person)
-        holders = (data.seats.get(ticket.number) for ticket in tickets)
+        holders = (data.tickets.get(ticket.number) for ticket in tickets)
         guests = [await copy_holder(replace(holder, quiet=False)) if holder else None for holder in holders]
         addons = [
             (index, addon)
@@ -67,15 +67,15 @@ class RegistrationCopier:
         prices = [_chosen_price_minor(spec, ticket) for ticket in tickets]
         command = Register(
             contact.person,
-            contact.box,
-            tuple(ticket.category for ticket in tickets),
+            contact.payload,
+            tuple(ticket.ticket_type for ticket in tickets),
             spec.form.version,
             source=Source.ORGANIZER,
-            addons=tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET,
+            addons=tuple(ChosenAddOn(index, addon.ticket_type) for index, addon in addons) or UNSET,
             guests=tuple(guests) if any(guests) else UNSET,
             prices=tuple(prices) if any(price is not None for price in prices) else UNSET,
             slots=tuple(slots) if any(slots) else UNSET,
-            spots=tuple(seats) if spec.hall and any(seats) else UNSET,
+            seats=tuple(seats) if spec.hall and any(seats) else UNSET,
         )
         transferred = tuple(index for index, ticket in enumerate(tickets) if ticket.is_transferred)
         if await self._submitter.gateway.has_rules(target.partition, Since.REBOOKING_KEEPS_HOLDERS):
@@ -89,7 +89,7 @@ class RegistrationCopier:
 
 
 def copied_indexes(registration: Registration) -> list[int]:
-    """The indexes in `seats` of the active tickets, without add-ons."""
+    """The indexes in `items` of the active tickets, without add-ons."""
     return [index for index, _ in registration.indexed(registration.tickets_and_donations())]
 
 
@@ -112,5 +112,5 @@ def _copied_consents(person: Person, old: Registration, form: Form) -> Iterator[
 
 def _chosen_price_minor(target: EventSpec, ticket: Ticket) -> int | None:
     """The ticket's price if buyers choose what to pay for its type."""
-    ticket_type = target.ticket_type(ticket.category)
+    ticket_type = target.ticket_type(ticket.ticket_type)
     return ticket.price_minor if ticket_type and ticket_type.minimum_minor is not None else None

@@ -13,7 +13,6 @@ may fail without effect. Afterwards it retries forever, because the money is in 
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import partial
 from typing import NoReturn
 
@@ -46,6 +45,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.values import replace
 from veltrix.features.series.rebooking.replacement import (
     ROUTE,
     Replacements,
@@ -86,13 +86,13 @@ class RebookingParams(msgspec.Struct):
 class Departure(msgspec.Struct):
     """The plan for leaving the old registration at this `version`.
 
-    `old_seats` and `new_seats` are corresponding ticket numbers; `old_seats` is empty if the departure has
+    The old and new ticket numbers correspond to each other; there are no old ones if the departure has
     already happened.
     """
 
     version: int
-    old_seats: tuple[int, ...]
-    new_seats: tuple[int, ...]
+    old_ticket_numbers: tuple[int, ...] = msgspec.field(name="old_seats")
+    new_ticket_numbers: tuple[int, ...] = msgspec.field(name="new_seats")
     confirm: bool
     """Whether to confirm the new registration even if it is not fully paid."""
     shared_deadline_ms: int | msgspec.UnsetType = UNSET
@@ -147,7 +147,7 @@ class RebookingJob:
         if progress.departure is None:
             progress.departure = await self._plan_departure(context, old, new)
             return Step.CONTINUE
-        if progress.departure.old_seats:
+        if progress.departure.old_ticket_numbers:
             leave_result = await self._leave(context, old, progress.departure)
             # The old registration has changed since the departure was planned, so plan it again.
             if leave_result.decision.refusal is Refusal.VERSION_CONFLICT:
@@ -180,8 +180,8 @@ class RebookingJob:
         context.progress.new_registration = new.id
         context.progress.departure = Departure(
             version=old.version,
-            old_seats=(),
-            new_seats=new_ticket_numbers,
+            old_ticket_numbers=(),
+            new_ticket_numbers=new_ticket_numbers,
             confirm=is_paid,
             shared_deadline_ms=(new.booking == old.booking and new.hold_deadline_ms) or UNSET,
         )
@@ -221,8 +221,8 @@ class RebookingJob:
             or stays_in_booking != awaits_shared_transfer(old)
             or len(old_tickets) != len(new_tickets)
             or any(
-                target.spec.ticket_type(new_ticket.category)
-                not in all_steps(target.spec, old_ticket.category)
+                target.spec.ticket_type(new_ticket.ticket_type)
+                not in all_steps(target.spec, old_ticket.ticket_type)
                 for old_ticket, new_ticket in zip(old_tickets, new_tickets, strict=True)
             )
         ):
@@ -230,8 +230,8 @@ class RebookingJob:
         event = (await self._event_cache.latest(old.event)).event
         return Departure(
             version=old.version,
-            old_seats=tuple(ticket.number for ticket in old_tickets),
-            new_seats=tuple(ticket.number for ticket in new_tickets),
+            old_ticket_numbers=tuple(ticket.number for ticket in old_tickets),
+            new_ticket_numbers=tuple(ticket.number for ticket in new_tickets),
             confirm=keeps_confirmation(event, old),
             shared_deadline_ms=(stays_in_booking and old.hold_deadline_ms) or UNSET,
         )
@@ -243,7 +243,9 @@ class RebookingJob:
             command_id((context.organizer, ROUTE, old.event, name)),
             context.organizer,
             old.event,
-            LeaveOccurrence(old.id, old.person, context.progress.new_registration, departure.old_seats),
+            LeaveOccurrence(
+                old.id, old.person, context.progress.new_registration, departure.old_ticket_numbers
+            ),
             Actor.SYSTEM,
             self._clock.now_ms(),
             cached_event.hashes.request(name.encode()),
@@ -272,7 +274,7 @@ class RebookingJob:
             return Step.DONE
         payment_arrangements = tuple(ticket.arranged or None for ticket in _tickets_with_addons(old))
         command = JoinOccurrence(
-            new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
+            new.id, new.person, departure.new_ticket_numbers, old.account.rebooked, departure.confirm,
             payment_arrangements if any(payment_arrangements) else UNSET,
         )  # fmt: skip
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)

@@ -225,7 +225,7 @@ class Rebookings:
         if target.event.status is not EventStatus.OPEN and not (by_staff and allows_any_price_step):
             return False
         for ticket, target_type_key in zip(
-            tickets, ticket_types_at(target, (ticket.category for ticket in tickets)), strict=True
+            tickets, ticket_types_at(target, (ticket.ticket_type for ticket in tickets)), strict=True
         ):
             target_type, source_type = (
                 spec.ticket_type(target_type_key),
@@ -233,7 +233,7 @@ class Rebookings:
             )
             assert target_type is not None, "the check for room has found this ticket type"
             # The target offers another price step, such as regular instead of early bird.
-            if target_type_key != ticket.category and not allows_any_price_step:
+            if target_type_key != ticket.ticket_type and not allows_any_price_step:
                 return False
             if (
                 not keeps_prices
@@ -448,8 +448,8 @@ def _has_moved_since(event: Event, since_ms: int) -> bool:
 
 def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
     """Return the time slots that are valid for all of the registration's timed tickets."""
-    timed = {ticket.category for ticket in registration.tickets() if ticket.slot}
-    return [slot for slot in event_slots(spec) if timed.issubset(slot.row.categories)] if timed else []
+    timed = {ticket.ticket_type for ticket in registration.tickets() if ticket.slot}
+    return [slot for slot in event_slots(spec) if timed.issubset(slot.row.ticket_types)] if timed else []
 
 
 def has_room_for(
@@ -471,14 +471,14 @@ def has_room_for(
     # Take each ticket from its capacities (pools) and its slot. A negative rest means that one is too small.
     free_by_key = {pool.key: pool.free for pool in view.pools}
     for ticket, type_key in zip(
-        tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
+        tickets, ticket_types_at(view, (ticket.ticket_type for ticket in tickets)), strict=True
     ):
         ticket_type = spec.ticket_type(type_key)
         if ticket_type is None or ticket_type.currency != ticket.currency:
             return False
         if ticket.slot:
             slot = find_slot(spec, slot_key if slot_key and not ticket.addon else ticket.slot)
-            if slot is None or slot.is_closed or type_key not in slot.row.categories:
+            if slot is None or slot.is_closed or type_key not in slot.row.ticket_types:
                 return False
             party = [
                 other

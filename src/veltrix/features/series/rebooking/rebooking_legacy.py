@@ -12,7 +12,6 @@ older business rules. Release 0.7.0 must be able to continue it at any step. All
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -37,6 +36,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.statement import statement_of
+from veltrix.domain.values import replace
 from veltrix.features.series.rebooking.replacement import (
     ROUTE,
     Replacements,
@@ -124,10 +124,10 @@ class LegacyRebookingJob:
         await self._refund_accounts.copy_to_rebooking(context.organizer, old, new, self._clock.now_ms())
         if progress.confirmed and new.status is RegistrationStatus.HELD:
             await self._submit(context, new, ConfirmHold(new.id), "confirm")
-        # Issue the invoice that `_deferred_invoice` postponed. `box` holds the encrypted buyer details.
+        # Issue the invoice that `_deferred_invoice` postponed. `payload` holds the encrypted buyer details.
         if (invoice_request := new.invoice_wish) is not UNSET and invoice_request.together:
             command = IssueInvoice(
-                new.id, invoice_request.prefix, invoice_request.language, invoice_request.box
+                new.id, invoice_request.prefix, invoice_request.language, invoice_request.payload
             )
             await self._submit(context, new, command, "invoice")
         if old_event.status is not EventStatus.CANCELLED and old.status in ACTIVE:

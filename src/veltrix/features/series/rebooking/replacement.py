@@ -13,7 +13,6 @@ that were transferred move too, and stay with their holders.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -39,6 +38,7 @@ from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_rebooked, statement_of
+from veltrix.domain.values import replace
 from veltrix.features.events.calendar_sequence import latest_sequence
 from veltrix.features.registrations.register import InvoiceWishBuilder
 from veltrix.features.series.rebooking.copying import RegistrationCopier
@@ -65,7 +65,7 @@ from veltrix.foundation.schemas.registration_requests import (
     Buyer,
     Contact,
     RegisterBody,
-    SeatIn,
+    TicketIn,
 )
 from veltrix.foundation.schemas.registration_responses import attendee_out
 from veltrix.foundation.web.problems import Problem
@@ -324,7 +324,7 @@ def payment_method_at(target: EventSpec, registration: Registration, now_ms: int
 def _invoice_body(old: Registration, data: PersonalData, contact: Person, buyer: Buyer) -> RegisterBody:
     """The names for the new invoice that the legacy job requests."""
     tickets = [
-        SeatIn(ticket.category, AttendeeIn((attendee_out(old, index, data) or contact).name))
+        TicketIn(ticket.ticket_type, AttendeeIn((attendee_out(old, index, data) or contact).name))
         for index, ticket in old.indexed(old.tickets_and_donations())
     ]
     return RegisterBody(Contact(contact.name, contact.email), tickets, invoice=buyer)

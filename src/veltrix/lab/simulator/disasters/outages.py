@@ -10,10 +10,10 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Container, Generator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from veltrix.domain.values import replace
 from veltrix.lab.invariants.work import missing_backoff
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster

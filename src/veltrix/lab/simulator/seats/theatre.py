@@ -1,7 +1,4 @@
-"""A simulated event with reserved seats, which are chosen, changed, transferred and blocked.
-
-In API bodies, `seat` is a ticket, `spot` a seat and `category` a ticket type.
-"""
+"""A simulated event with reserved seats, which are chosen, changed, transferred and blocked."""
 
 from __future__ import annotations
 

@@ -105,7 +105,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         options=options,
         later=offer_later_occurrences,
         note=note,
-        seats=tickets,
+        tickets=tickets,
         lines=lines,
         page_before=back_url,
         preview=preview,
@@ -138,7 +138,7 @@ async def count_recipients(
 async def _count_told_of_link(visitor: Visitor, event: EventOut, join_url: str | None) -> int:
     """Count the orders that hear of a new link to join. For a whole series, the count is an upper bound."""
     if join_url and is_hybrid(event) and not event.id.startswith(SERIES):
-        named = (await visitor.api.read(PresentationOut, presentation_path(event.id))).join_categories or []
+        named = (await visitor.api.read(PresentationOut, presentation_path(event.id))).join_ticket_types or []
         online_types = [each for each in ticket_types(event) if each.key in named]
         if keys := ",".join(key for each in online_types for key in each.keys):
             query = {"q": " ", "status": "confirmed", "category": keys}  # only a search has a total

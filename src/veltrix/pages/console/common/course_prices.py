@@ -1,7 +1,7 @@
 """Describes the total prices of a course, a series whose occurrences (`dates`) are sold only together.
 
 Organizers enter prices per occurrence and easily mistake them for the total, so the console also shows the
-sum. In the API, `categories` are ticket types, and `card` is set on a multi-visit pass.
+sum.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from veltrix.pages.console.common.whole_series import are_being_created
 async def course_prices(visitor: Visitor, event: EventOut) -> list[str]:
     """Describe each ticket type's total price for the event's course; empty if it is not in a course."""
     series = event.id if event.id.startswith(SERIES) else event.series
-    if not series or event.categories[0].card:
+    if not series or event.ticket_types[0].pass_terms:
         return []
     if not (await visitor.api.read(SeriesOut, f"/v1/series/{series}")).only_together:
         return []
@@ -55,11 +55,11 @@ def prices_for(visitor: Visitor, dates: Sequence[EventOut]) -> list[str]:
     """Describe the total price over all `dates` for each ticket type of the first one."""
     template = visitor.text["series"]["course_price"]
     lines = []
-    for ticket_type in dates[0].categories:
+    for ticket_type in dates[0].ticket_types:
         prices = [
             candidate.price.amount_minor
             for date in dates
-            for candidate in date.categories
+            for candidate in date.ticket_types
             if candidate.key == ticket_type.key
         ]
         if ticket_type.addon_to is None and any(prices):

@@ -28,12 +28,12 @@ class EventSentences:
 
     @property
     def is_paid(self) -> bool:
-        return any(ticket_type.price.amount_minor for ticket_type in self._event.categories)
+        return any(ticket_type.price.amount_minor for ticket_type in self._event.ticket_types)
 
     @property
     def tax_rates_bp(self) -> list[int]:
         """The distinct non-zero tax rates of the paid ticket types, in basis points."""
-        paid = [ticket_type for ticket_type in self._event.categories if ticket_type.price.amount_minor]
+        paid = [ticket_type for ticket_type in self._event.ticket_types if ticket_type.price.amount_minor]
         rates = [ticket_type.tax_percent for ticket_type in paid]
         rates += [part.tax_percent for ticket_type in paid for part in ticket_type.tax_parts]
         return sorted({round(rate * 100) for rate in rates} - {0})
@@ -64,7 +64,7 @@ class EventSentences:
             f"{self._fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)}"
             if ticket_type.price.amount_minor
             else self.say("free_ticket", title=self.translated(ticket_type.title))
-            for ticket_type in self._event.categories
+            for ticket_type in self._event.ticket_types
             if ticket_type.addon_to is None
         )
 

@@ -1,7 +1,4 @@
-"""Helpers that read events and related data from the API for console pages.
-
-In the API, `categories` are ticket types, and the payment provider `practice` stands for test mode.
-"""
+"""Helpers that read events and related data from the API for console pages."""
 
 from __future__ import annotations
 
@@ -20,7 +17,7 @@ from veltrix.features.payments.online.accounts import AccountOut
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.formats.formatting.venues import Attendance, attendance_with
-from veltrix.foundation.schemas.events import CategoryOut, EventOut, QuestionOut
+from veltrix.foundation.schemas.events import EventOut, QuestionOut, TicketTypeOut
 from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.problems import Problem
@@ -71,7 +68,7 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
 
 
 def ticket_type_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
-    """Return names by category key. The price is added if different ticket types have the same name."""
+    """Return names by ticket type key. The price is added if different ticket types have the same name."""
     return _distinct_titles(visitor, event, [ticket_type.keys for ticket_type in ticket_types(event)])
 
 
@@ -92,25 +89,27 @@ def ticket_type_choices(visitor: Visitor, event: EventOut, chosen: Collection[st
 
 def price_step_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """Return names that also tell the price steps of one ticket type apart, for choosing a single step."""
-    return _distinct_titles(visitor, event, [[category.key] for category in event.categories])
+    return _distinct_titles(visitor, event, [[ticket_type.key] for ticket_type in event.ticket_types])
 
 
 def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[str]]) -> dict[str, str]:
-    titles = {category.key: category_title(visitor, event, category) for category in event.categories}
+    titles = {
+        ticket_type.key: ticket_type_title(visitor, event, ticket_type) for ticket_type in event.ticket_types
+    }
     counts = Counter(title for keys in key_groups for title in {titles[key] for key in keys})
-    for category in event.categories:
-        if counts[titles[category.key]] > 1:
-            titles[category.key] += (
-                f" ({visitor.fmt.money(category.price.amount_minor, category.price.currency)})"
+    for ticket_type in event.ticket_types:
+        if counts[titles[ticket_type.key]] > 1:
+            titles[ticket_type.key] += (
+                f" ({visitor.fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)})"
             )
     return titles
 
 
-def category_title(visitor: Visitor, event: EventOut, category: CategoryOut) -> str:
+def ticket_type_title(visitor: Visitor, event: EventOut, ticket_type: TicketTypeOut) -> str:
     """An extra with time slots is named after its programme items, as on tickets."""
-    items = [item for item in event.programme if item.slots and category.key in item.slots.categories]
-    if category.addon_to is None or not items:
-        return text_of(category.title, visitor)
+    items = [item for item in event.programme if item.slots and ticket_type.key in item.slots.ticket_types]
+    if ticket_type.addon_to is None or not items:
+        return text_of(ticket_type.title, visitor)
     names = [*dict.fromkeys(text_of(item.title, visitor) for item in items)]
     return ", ".join(names if len(names) <= _LISTED_TITLES_MAX else [*names[:_LISTED_TITLES_MAX], "…"])
 
@@ -122,7 +121,7 @@ def localize_text(text: dict[str, Any], visitor: Visitor) -> str:
 
 def is_paid(event: EventOut) -> bool:
     """Whether any ticket type has a price."""
-    return any(ticket_type.price.amount_minor for ticket_type in event.categories)
+    return any(ticket_type.price.amount_minor for ticket_type in event.ticket_types)
 
 
 def languages_of(visitor: Visitor, event: EventOut) -> list[str]:
@@ -173,7 +172,7 @@ async def summary_of(visitor: Visitor, event_id: str) -> EventSummary:
 
 
 def takes_applications(event: EventOut) -> bool:
-    return event.needs_approval or any(ticket_type.needs_approval for ticket_type in event.categories)
+    return event.needs_approval or any(ticket_type.needs_approval for ticket_type in event.ticket_types)
 
 
 def count_draw_tickets(event: EventOut, totals: EventSummary) -> int:
@@ -182,7 +181,7 @@ def count_draw_tickets(event: EventOut, totals: EventSummary) -> int:
     """
     requested = totals.draw.requested if totals.draw else {}
     return sum(
-        requested.get(ticket_type.key, 0) for ticket_type in event.categories if ticket_type.is_for_people
+        requested.get(ticket_type.key, 0) for ticket_type in event.ticket_types if ticket_type.is_for_people
     )
 
 

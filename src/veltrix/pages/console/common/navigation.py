@@ -99,15 +99,15 @@ def _unused_tabs(event: EventOut) -> set[str]:
 
     An event that offers only free appointments (`slots`) with a single ticket type needs no Tickets tab.
     """
-    appointment_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+    appointment_type_keys = {key for item in event.programme if item.slots for key in item.slots.ticket_types}
     # `days == []` marks a ticket that admits to nothing by itself and only carries appointments as add-ons.
     admission_types = [
         ticket_type
-        for ticket_type in event.categories
+        for ticket_type in event.ticket_types
         if ticket_type.key not in appointment_type_keys and ticket_type.days != []
     ]
-    ticket_type_count = sum(ticket_type.addon_to is None for ticket_type in event.categories)
-    has_money = event.payment or any(ticket_type.price.amount_minor for ticket_type in event.categories)
+    ticket_type_count = sum(ticket_type.addon_to is None for ticket_type in event.ticket_types)
+    has_money = event.payment or any(ticket_type.price.amount_minor for ticket_type in event.ticket_types)
     content_by_tab = {
         "slots": appointment_type_keys,
         "seating": event.hall,
@@ -263,8 +263,8 @@ class Navigation:
 
     def apply_to_later(self, event: EventOut | None) -> Link | None:
         """Return the link that applies this occurrence's changes to later occurrences."""
-        # A series sells multi-visit passes (ticket types with `card`) in an event that is no occurrence.
-        if not (event and event.series and self._may_write) or event.categories[0].card:
+        # A series sells multi-visit passes in an event that is no occurrence.
+        if not (event and event.series and self._may_write) or event.ticket_types[0].pass_terms:
             return None
         href = f"/console/series/{event.series}/later?event={event.id}"
         return Link(self._text["later"]["change"], href, icon="copy", dialog=True)
@@ -342,7 +342,7 @@ class Navigation:
             yield apply_to_later
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", icon="copy", dialog=True)
-            sells_passes = event.categories[0].card
+            sells_passes = event.ticket_types[0].pass_terms
             if not (
                 event.series
                 or event.days
@@ -390,8 +390,8 @@ class Navigation:
         )
         if status == "open":
             yield Link(labels["close"], base_path, icon="minus", dialog=True, action="close")
-        # The event that sells a series' passes (`card`) is not one of its occurrences.
-        is_occurrence = event.series and not event.categories[0].card
+        # The event that sells a series' passes is not one of its occurrences.
+        is_occurrence = event.series and not event.ticket_types[0].pass_terms
         label = self._text["later"]["cancel_one"] if is_occurrence else labels["cancel"]
         yield Link(label, base_path, icon="close", dialog=True, action="cancel", danger=True)
         if is_occurrence and status != "ended":

@@ -1,6 +1,6 @@
 """Computes an event's sale state and occupancy.
 
-A pool is a capacity that ticket types (`categories`) share.
+A pool is a capacity that ticket types share.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ from datetime import datetime
 from typing import NamedTuple
 
 from veltrix.domain.waitlist_promotion import counted_pools
-from veltrix.foundation.schemas.events import CategoryOut, EventOut, Seats, WindowOut
+from veltrix.foundation.schemas.events import EventOut, TicketTypeOut, WindowOut
+from veltrix.foundation.schemas.seat_counts import Seats
 
 
 class Sale(NamedTuple):
@@ -49,12 +50,12 @@ def occupancy_of(event: EventOut, seats: Seats) -> Occupancy:
     return Occupancy(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
 
 
-def _tickets(event: EventOut) -> list[CategoryOut]:
+def _tickets(event: EventOut) -> list[TicketTypeOut]:
     """Return the ticket types that admit people."""
-    return [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
+    return [ticket_type for ticket_type in event.ticket_types if ticket_type.is_for_people]
 
 
-def _periods(spans: Iterable[CategoryOut | WindowOut]) -> list[tuple[float, float]]:
+def _periods(spans: Iterable[TicketTypeOut | WindowOut]) -> list[tuple[float, float]]:
     """Return the (opening, closing) times in milliseconds."""
     return [(_ms(span.opens_at, 0), _ms(span.closes_at, float("inf"))) for span in spans]
 

@@ -1,34 +1,31 @@
-"""Reserved seating helpers: seat labels, free seats and reusable seating plans.
-
-The API calls a seat a `spot`.
-"""
+"""Reserved seating helpers: seat labels, free seats and reusable seating plans."""
 
 from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.seats.hall import Hall, parse_hall
-from veltrix.features.events.seat_availability import SpotsOut
-from veltrix.features.privacy.export_schemas import KeptSeat
+from veltrix.domain.values import replace
+from veltrix.features.events.seat_availability import SeatAvailabilityOut
+from veltrix.features.privacy.export_schemas import KeptTicket
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.registration_responses import SeatOut
+from veltrix.foundation.schemas.registration_responses import TicketOut
 from veltrix.pages.console.common.events import text_of
 from veltrix.pages.console.common.member_events import member_query, read_events
 from veltrix.pages.console.common.pages import Visitor
 from veltrix.ports.event_query import EventOrder, EventTrait
 
 
-def seat_labels(visitor: Visitor, tickets: Iterable[SeatOut | KeptSeat]) -> dict[str, str]:
+def seat_labels(visitor: Visitor, tickets: Iterable[TicketOut | KeptTicket]) -> dict[str, str]:
     return {
-        ticket.spot: reserved_seats_label([ticket.spot], visitor.language)
+        ticket.seat: reserved_seats_label([ticket.seat], visitor.language)
         for ticket in tickets
-        if ticket.spot
+        if ticket.seat
     }
 
 
@@ -36,7 +33,7 @@ async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
     """Return the keys of taken seats and their companion seats; empty for a whole series."""
     if not event.hall or event.id.startswith(SERIES):
         return set()
-    plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
+    plan = await visitor.api.read(SeatAvailabilityOut, f"/v1/events/{event.id}/spots")
     # `plan.taken` is a bitmap with one bit per seat in plan order, the most significant bit first.
     bits = b64decode(plan.taken)
     hall = parse_hall(plan.hall) if plan.hall else Hall(())

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from veltrix.domain.events.programme import row_key_of
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.registration_responses import SeatOut
+from veltrix.foundation.schemas.registration_responses import TicketOut
 from veltrix.pages.console.common.events import text_of, ticket_type_titles
 from veltrix.pages.console.common.pages import Visitor
 
@@ -19,13 +19,13 @@ class TicketNames:
             item.slots.key: text_of(item.title, visitor) for item in event.programme if item.slots
         }
 
-    def title(self, ticket: SeatOut) -> str:
-        title = self._type_titles.get(ticket.category, ticket.category)
+    def title(self, ticket: TicketOut) -> str:
+        title = self._type_titles.get(ticket.ticket_type, ticket.ticket_type)
         return (
             self._row_titles.get(row_key_of(ticket.slot), title) if ticket.slot and ticket.addon_to else title
         )
 
-    def summary(self, tickets: Iterable[SeatOut]) -> str:
+    def summary(self, tickets: Iterable[TicketOut]) -> str:
         """List tickets and add-ons with their quantities. A group counts once."""
         titles = {ticket.part_of or ticket.number: self.title(ticket) for ticket in tickets}
         counts = Counter(titles.values())

@@ -1,7 +1,7 @@
-"""Converts an event's categories, as the API has them, into the ticket types that the admin console shows.
+"""Converts an event's ticket types, as the API has them, into those that the admin console shows.
 
 An organizer sees one ticket type: "Standard, 200 tickets, the first 50 for 20 EUR, then 30 EUR". The API has
-a category for each of these two price steps, and expresses the quantities as pools (capacity limits):
+a ticket type for each of these two price steps, and expresses the quantities as pools (capacity limits):
 
 - "early" costs 20 EUR and draws from a pool of 50 and a pool of 200.
 - "standard" costs 30 EUR, has `after="early"`, and draws only from the same pool of 200.
@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 from veltrix.domain.seats.hall import DEFAULT_POOL, parse_hall
 from veltrix.formats.formatting.venues import ONLINE_POOL, takes_online_seat
 from veltrix.foundation.schemas.access_codes import AccessCodeOut, CodeBatchOut
-from veltrix.foundation.schemas.events import CategoryOut, EventOut
+from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.pages.console.common.forms import slugify
 
 _shared_by_steps: Final = attrgetter(
@@ -33,9 +33,9 @@ Code = AccessCodeOut | CodeBatchOut
 class SteppedTicketType(NamedTuple):
     """A ticket type or extra with its price steps."""
 
-    steps: tuple[CategoryOut, ...]
+    steps: tuple[TicketTypeOut, ...]
     """The earlier price steps, in order of sale."""
-    last: CategoryOut
+    last: TicketTypeOut
     """The final or only price step, which identifies the ticket type."""
     pool: str
     """The key of the pool that limits only this ticket type, or empty."""
@@ -45,27 +45,27 @@ class SteppedTicketType(NamedTuple):
         return self.last.key
 
     @property
-    def categories(self) -> tuple[CategoryOut, ...]:
+    def ticket_types(self) -> tuple[TicketTypeOut, ...]:
         """All price steps, in order of sale."""
         return (*self.steps, self.last)
 
     @property
     def keys(self) -> list[str]:
-        return [category.key for category in self.categories]
+        return [ticket_type.key for ticket_type in self.ticket_types]
 
     @property
     def is_extra(self) -> bool:
         return self.last.addon_to is not None
 
     @property
-    def seat_count(self) -> int:
+    def item_count(self) -> int:
         """The number of seats that one ticket takes: more than one for a group ticket."""
         return self.last.admits or 1
 
     @property
     def may_cost(self) -> bool:
         """Whether any price step has a price or lets buyers choose one."""
-        return any(step.price.amount_minor or step.minimum_minor is not None for step in self.categories)
+        return any(step.price.amount_minor or step.minimum_minor is not None for step in self.ticket_types)
 
 
 def ticket_types(event: EventOut) -> list[SteppedTicketType]:
@@ -83,24 +83,28 @@ def step_groups(event: EventOut, chosen: Collection[str]) -> list[list[str]]:
 
 
 def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
-    """Group the event's admission categories, or its extras, into ticket types with price steps."""
+    """Group the API's admission types, or its extras, into ticket types with price steps."""
     by_key = {
-        category.key: category for category in event.categories if (category.addon_to is not None) == extras
+        ticket_type.key: ticket_type
+        for ticket_type in event.ticket_types
+        if (ticket_type.addon_to is not None) == extras
     }
-    successor_counts = Counter(category.after for category in by_key.values())
-    pool_use_counts = Counter(pool for category in event.categories for pool in category.pools)
-    # A category that several others follow cannot be a price step of just one of them.
+    successor_counts = Counter(ticket_type.after for ticket_type in by_key.values())
+    pool_use_counts = Counter(pool for ticket_type in event.ticket_types for pool in ticket_type.pools)
+    # A ticket type that several others follow cannot be a price step of just one of them.
     previous_steps = {
         key: step
-        for key, category in by_key.items()
-        if successor_counts[category.after] == 1
-        and (step := by_key.get(category.after or ""))
-        and _is_step_of(step, category, pool_use_counts)
+        for key, ticket_type in by_key.items()
+        if successor_counts[ticket_type.after] == 1
+        and (step := by_key.get(ticket_type.after or ""))
+        and _is_step_of(step, ticket_type, pool_use_counts)
     }
     step_keys = {step.key for step in previous_steps.values()}
     types = []
     shared_pools = {venue_pool(event), *price_areas(event), *(day.key for day in event.days)}
-    shared_pools |= {ONLINE_POOL for category in event.categories if takes_online_seat(category.pools)}
+    shared_pools |= {
+        ONLINE_POOL for ticket_type in event.ticket_types if takes_online_seat(ticket_type.pools)
+    }
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous_steps)
@@ -137,13 +141,13 @@ def types_with_other_vat(event: EventOut) -> list[SteppedTicketType]:
 
 
 def currency_of(event: EventOut) -> str:
-    prices = [category.price for category in event.categories]
+    prices = [ticket_type.price for ticket_type in event.ticket_types]
     return next((price for price in prices if price.amount_minor), prices[0]).currency
 
 
 def venue_pool(event: EventOut) -> str:
     """Return the key of the pool that all admissions to the venue share; empty if there is none."""
-    admissions = [category.pools for category in event.categories if category.is_for_people]
+    admissions = [ticket_type.pools for ticket_type in event.ticket_types if ticket_type.is_for_people]
     at_venue = [pools for pools in admissions if not takes_online_seat(pools)] or admissions
     return next((pool.key for pool in event.pools if all(pool.key in pools for pools in at_venue)), "")
 
@@ -158,7 +162,7 @@ def area_names(event: EventOut, words: Mapping[str, str]) -> dict[str, str]:
 
     Pools have only keys, derived from ticket titles. `words` supplies the names of default pools.
     """
-    titles = (title for category in event.categories for title in category.title.values.values())
+    titles = (title for ticket_type in event.ticket_types for title in ticket_type.title.values.values())
     names = {**{slugify(title): title for title in titles}, **words, "all": words[DEFAULT_POOL]}
     return {pool: names.get(pool, pool.replace("-", " ").title()) for pool in price_areas(event)}
 
@@ -175,7 +179,7 @@ def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
     return "" if not ticket.last.is_for_people else area_of(event, ticket) or venue_pool(event)
 
 
-def seat_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[SteppedTicketType]) -> int:
+def ticket_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[SteppedTicketType]) -> int:
     """Return the ticket type's capacity, or 0 if its only limit is shared with other `listed` types."""
     capacities = {pool.key: pool.capacity for pool in event.pools}
     limit = min((capacities[pool] for pool in ticket.last.pools), default=0)
@@ -184,7 +188,7 @@ def seat_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[Step
     return 0 if is_shared and limit == capacities.get(shared) else limit
 
 
-def step_pool(step: CategoryOut, last: CategoryOut) -> str:
+def step_pool(step: TicketTypeOut, last: TicketTypeOut) -> str:
     """Return the pool that limits the quantity of a price step; empty if the step ends only by date."""
     return next((pool for pool in step.pools if pool not in last.pools), "")
 
@@ -203,10 +207,10 @@ def key_of(code: Code) -> str:
 def code_protected_keys(event: EventOut) -> set[str]:
     """Return the keys of the ticket types that require an access code."""
     if event.needs_access_code:
-        return {category.key for category in event.categories}
+        return {ticket_type.key for ticket_type in event.ticket_types}
     locking_codes = (code for codes in codes_of(event).values() for code in codes if code.locks)
-    locked = {key for code in locking_codes for key in code.categories}
-    return locked | {category.key for category in event.categories if category.needs_code}
+    locked = {key for code in locking_codes for key in code.ticket_types}
+    return locked | {ticket_type.key for ticket_type in event.ticket_types if ticket_type.needs_code}
 
 
 def is_over(closes_at: object, now_ms: int) -> bool:
@@ -217,9 +221,9 @@ def is_over(closes_at: object, now_ms: int) -> bool:
         return False
 
 
-def _steps(last: CategoryOut, previous: Mapping[str, CategoryOut]) -> tuple[CategoryOut, ...]:
+def _steps(last: TicketTypeOut, previous: Mapping[str, TicketTypeOut]) -> tuple[TicketTypeOut, ...]:
     """Return the price steps before `last`, earliest first. `previous` maps a key to the preceding step."""
-    steps: list[CategoryOut] = []
+    steps: list[TicketTypeOut] = []
     key = last.key
     while key in previous and len(steps) < len(previous):
         steps.insert(0, previous[key])
@@ -227,7 +231,7 @@ def _steps(last: CategoryOut, previous: Mapping[str, CategoryOut]) -> tuple[Cate
     return tuple(steps)
 
 
-def _is_step_of(step: CategoryOut, last: CategoryOut, pool_use_counts: Counter[str]) -> bool:
+def _is_step_of(step: TicketTypeOut, last: TicketTypeOut, pool_use_counts: Counter[str]) -> bool:
     """Whether `step` is only an earlier price of `last`, and not a ticket type of its own.
 
     It must have a fixed price, the same settings and the same pools. It may have one more pool that nothing

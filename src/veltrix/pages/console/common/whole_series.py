@@ -204,7 +204,7 @@ class SeriesAsEventApi(MemberApi):
                 ticket_totals += summary.tickets
         # In ascending order, each ticket type's highest totals overwrite its lower ones in the dict.
         ticket_totals.sort(key=lambda totals: (totals.taken, totals.waiting))
-        highest_by_type = {totals.category: totals for totals in ticket_totals}
+        highest_by_type = {totals.ticket_type: totals for totals in ticket_totals}
         return {
             "registrations": dict(registrations),
             "tickets": msgspec.to_builtins([*highest_by_type.values()]),

@@ -1,9 +1,9 @@
 """Converts the "new event" forms for appointments, performances, tours and courses into API requests.
 
 The API knows no kinds of events, only general settings. The creation page first builds the request body of a
-plain event, with one ticket type (in `categories`) and one capacity limit (in `pools`). The `_set_up_*`
-function of the chosen kind then edits that body, or raises `Problem` for an invalid field. "Appointments of
-15 minutes from 16:00 to 18:00", for example, becomes an event whose `programme` has eight bookable slots.
+plain event, with one ticket type and one capacity limit. The `_set_up_*` function of the chosen kind then
+edits that body, or raises `Problem` for an invalid field. "Appointments of 15 minutes from 16:00 to 18:00",
+for example, becomes an event whose `programme` has eight bookable slots.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ def _add_rooms(form: KindForm, event: _Body, times: RowTimes) -> dict[str, int]:
         for key, name, place in rooms or [("entry", "", "")]
     ]
     event |= {"starts_at": local_time(times.starts_ms[0], zone), "ends_at": local_time(times.ends_ms, zone)}
-    event["seats_per_registration"] = max(limits.SEATS_PER_REGISTRATION, largest_party(event))
+    event["seats_per_registration"] = max(limits.TICKETS_PER_REGISTRATION, largest_party(event))
     event["pools"][0]["capacity"] = len(event["programme"]) * settings["count"] * settings["capacity"]
     return {
         "hosts": len(event["programme"]),
@@ -189,17 +189,17 @@ def _set_up_performances(form: KindForm, event: _Body) -> Blueprint:
             "choose_spots": True,
             **_sale_by_area(event["categories"], seats_by_area),
         }
-        seat_count = sum(seats_by_area.values())
+        item_count = sum(seats_by_area.values())
     else:
-        seat_count = form.count("seats", limits.CAPACITY_MAX)
+        item_count = form.count("seats", limits.CAPACITY_MAX)
     date_count = len(later) + 1
     return Blueprint(
         event,
         summary=form.summary(
             "{dates} × {seats} = {tickets}",
             dates=date_count,
-            seats=seat_count,
-            tickets=date_count * seat_count,
+            seats=item_count,
+            tickets=date_count * item_count,
         ),
         series={"dates": [f"{start:{LOCAL_TIME_FORMAT}}" for start in later]} if later else None,
     )

@@ -28,7 +28,7 @@ def is_hybrid(event: dict[str, Any]) -> bool:
 def with_online_ticket(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """Add an online ticket at the regular price to the request body of a new event."""
     languages, seats = event["languages"], fields.get("online_seats", "").strip()
-    regular = max(event["categories"], key=lambda category: category["price"]["amount_minor"])
+    regular = max(event["categories"], key=lambda ticket_type: ticket_type["price"]["amount_minor"])
     room = regular | {"title": standard_text(languages, "event_tickets", "room")}
     online = regular | {
         "key": ONLINE,
@@ -37,7 +37,7 @@ def with_online_ticket(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     }
     online.pop("after", None)
     pool = {"key": ONLINE_POOL, "capacity": parse_count(seats) if seats else limits.ONLINE_SEATS}
-    at_venue = [room if category is regular else category for category in event["categories"]]
+    at_venue = [room if ticket_type is regular else ticket_type for ticket_type in event["categories"]]
     hybrid = event | {"pools": [*event["pools"], pool], "categories": [*at_venue, online]}
     if "waitlist" in event:  # with "strict", a queue for the room would announce a waitlist to online guests
         hybrid["waitlist"] = event["waitlist"] | {"mode": "skip"}

@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import combinations
 from math import ceil
@@ -24,6 +23,7 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.validation.event import is_time_zone
+from veltrix.domain.values import replace
 from veltrix.features.organizers.drafts import DraftOut
 from veltrix.features.series.schemas import SeriesOut
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
@@ -318,9 +318,9 @@ def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
     seats = body["pools"][0]["capacity"]
     if [way for way in PAYMENT_METHOD_FIELDS if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
         return {}
-    percent = ceil(100 * limits.UNPAID_CLASS_SEATS / max(seats, limits.UNPAID_CLASS_SEATS))
+    percent = ceil(100 * limits.UNPAID_CLASS_TICKETS / max(seats, limits.UNPAID_CLASS_TICKETS))
     return {
-        "mailbox_seats": limits.UNPAID_CLASS_SEATS,
+        "mailbox_seats": limits.UNPAID_CLASS_TICKETS,
         "network_percent": max(percent, limits.UNPAID_NETWORK_PERCENT),
     }
 
@@ -396,7 +396,9 @@ async def _default_fields(visitor: Visitor) -> Fields:
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
     fields["account_holder"] = visitor.request.page.branding.name
     for event in events:
-        if paid_types := [ticket_type for ticket_type in event.categories if ticket_type.price.amount_minor]:
+        if paid_types := [
+            ticket_type for ticket_type in event.ticket_types if ticket_type.price.amount_minor
+        ]:
             vat_basis_points = round(max(ticket_type.tax_percent for ticket_type in paid_types) * 100)
             fields |= {"currency": paid_types[0].price.currency, "tax_bp": str(vat_basis_points)}
             break

@@ -22,7 +22,7 @@ from veltrix.domain.policies import SalesChannel, is_offered, slot_offered_until
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import Slot, event_slots
 from veltrix.features.door.rights import DoorRights
-from veltrix.features.door.sale_schemas import DoorAddOnIn, DoorSeatIn
+from veltrix.features.door.sale_schemas import DoorAddOnIn, DoorTicketIn
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.schemas.group_tickets import with_whole_groups
 from veltrix.pages.kit.seat_maps import MapTicket
@@ -32,7 +32,7 @@ from veltrix.ports.queries import EventView
 class Offer(NamedTuple):
     """A ticket type on sale."""
 
-    category: TicketType
+    ticket_type: TicketType
     free: int
     """How many tickets are available, including those at later prices."""
     slots: list[Slot]
@@ -40,7 +40,7 @@ class Offer(NamedTuple):
 
 
 class Basket:
-    """The ticket types on sale (`offers`), the selected tickets (`seats`) and their price (`quote`)."""
+    """The ticket types on sale (`offers`), the selected tickets (`tickets`) and their price (`quote`)."""
 
     def __init__(
         self, view: EventView, fields: Mapping[str, str], rights: DoorRights, list_key: str, now_ms: int
@@ -54,7 +54,7 @@ class Basket:
         free_by_pool = {pool.key: pool.free for pool in view.pools}
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
-        for ticket_type in spec.categories:
+        for ticket_type in spec.ticket_types:
             # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
             # instead of being sold in part.
             if ticket_type.hidden or not (
@@ -77,8 +77,8 @@ class Basket:
             available = min(available, sum(map(view.free_in, upcoming_slots))) if slots else available
             self.offers.append(
                 Offer(
-                    category=prorated(spec, ticket_type, now_ms),
-                    free=max(0, available) // ticket_type.seat_count,
+                    ticket_type=prorated(spec, ticket_type, now_ms),
+                    free=max(0, available) // ticket_type.item_count,
                     slots=upcoming_slots,
                 )
             )
@@ -87,14 +87,14 @@ class Basket:
         # Narrow the offers to the selected check-in list, unless that would leave only add-ons.
         offers_of_list = _admitted_offers(spec, self.offers, DoorRights([list_key] if list_key else []))
         self.is_filtered = offers_of_list != self.offers and any(
-            offer.category.addon_to is None for offer in offers_of_list
+            offer.ticket_type.addon_to is None for offer in offers_of_list
         )
         if self.is_filtered:
             self.offers = offers_of_list
-        self.seats = self._selected_tickets()
+        self.tickets = self._selected_tickets()
         choices = [
-            TicketChoice(ticket.category, tuple(addon.category for addon in ticket.addons))
-            for ticket in self.seats
+            TicketChoice(ticket.ticket_type, tuple(addon.ticket_type for addon in ticket.addons))
+            for ticket in self.tickets
         ]
         self.quote = quote(spec, choices, now_ms, free_by_pool)
 
@@ -109,27 +109,27 @@ class Basket:
         return self._fields.get("quoted") == self.selection
 
     def suggest_seats(self, occupancy: Occupancy) -> None:
-        """Set each ticket's reserved seat (`spot`) to the one that automatic assignment would give it now."""
+        """Set each ticket's reserved seat to the one that automatic assignment would give it now."""
         hall = occupancy.hall
         # The (ticket index, price area) of each ticket that needs a reserved seat.
         seated_tickets = [
-            (line.ticket, area) for line in self.quote.lines if (area := hall.pool_of(line.category))
+            (line.ticket, area) for line in self.quote.lines if (area := hall.pool_of(line.ticket_type))
         ]
         areas = [area for _, area in seated_tickets]
         if not areas or any(occupancy.free_in(area) < count for area, count in Counter(areas).items()):
             return
         requested = self.order()
-        requested_seats = [requested[index].spot for index, _ in seated_tickets]
+        requested_seats = [requested[index].seat for index, _ in seated_tickets]
         # For each seat, the index of the first seat of its group ticket.
         group_starts = group_start_indexes(
-            self._spec, (requested[index].category for index, _ in seated_tickets)
+            self._spec, (requested[index].ticket_type for index, _ in seated_tickets)
         )
         for (index, _), seat in zip(
             seated_tickets, occupancy.choose(areas, requested_seats, group_ids=group_starts), strict=True
         ):
-            self.seats[index].spot = seat
+            self.tickets[index].seat = seat
 
-    def order(self) -> list[DoorSeatIn]:
+    def order(self) -> list[DoorTicketIn]:
         """Return the tickets to sell, each with its seat.
 
         A seat that the cashier picked on the map (`wish.N`) comes first. Otherwise the seat that the page
@@ -138,25 +138,25 @@ class Basket:
         """
         quoted_fields = self._fields if self.was_quoted else {}
         return [
-            replace(ticket, spot=self._fields.get(f"wish.{index}") or quoted_fields.get(f"spots.{index}"))
-            for index, ticket in enumerate(self.seats)
+            replace(ticket, seat=self._fields.get(f"wish.{index}") or quoted_fields.get(f"spots.{index}"))
+            for index, ticket in enumerate(self.tickets)
         ]
 
     def map_tickets(self, language: str) -> list[MapTicket]:
         """Return the tickets that have a reserved seat, for the seat map."""
         titles = {ticket_type.key: ticket_type.title.best(language) for ticket_type, _, _ in self.offers}
         return [
-            MapTicket(f"wish.{index}", titles[ticket.category], ticket.spot)
-            for index, ticket in enumerate(self.seats)
-            if ticket.spot
+            MapTicket(f"wish.{index}", titles[ticket.ticket_type], ticket.seat)
+            for index, ticket in enumerate(self.tickets)
+            if ticket.seat
         ]
 
     def _count(self, ticket_type: TicketType) -> int:
         count = whole_number(self._fields.get(f"n.{ticket_type.key}", ""))
         # Cap the quantity just above the limit, so that an excessive order is refused instead of reduced.
-        return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
+        return min(count or 0, limits.TICKETS_PER_REGISTRATION_MAX + 1)
 
-    def _selected_tickets(self) -> list[DoorSeatIn]:
+    def _selected_tickets(self) -> list[DoorTicketIn]:
         """Build the selected tickets, and then attach the add-ons to them.
 
         The API validates the result later.
@@ -164,18 +164,22 @@ class Basket:
         The form has only quantities, so add-ons are dealt out in turn: with two tickets and three drinks, the
         first ticket gets two drinks and the second gets one.
         """
-        tickets: list[DoorSeatIn] = []
-        for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
+        tickets: list[DoorTicketIn] = []
+        for ticket_type, _, _ in sorted(
+            self.offers, key=lambda offer: offer.ticket_type.addon_to is not None
+        ):
             count = self._count(ticket_type)
             slot = self._fields.get(f"slot.{ticket_type.key}") or None
             if ticket_type.addon_to is None:
                 tickets += with_whole_groups(
-                    self._spec, [DoorSeatIn(ticket_type.key, slot) for _ in range(count)]
+                    self._spec, [DoorTicketIn(ticket_type.key, slot) for _ in range(count)]
                 )
                 continue
-            admission_tickets = [ticket for ticket in tickets if not self._spec.is_donation(ticket.category)]
+            admission_tickets = [
+                ticket for ticket in tickets if not self._spec.is_donation(ticket.ticket_type)
+            ]
             eligible = [
-                ticket for ticket in admission_tickets if ticket.category in ticket_type.addon_to
+                ticket for ticket in admission_tickets if ticket.ticket_type in ticket_type.addon_to
             ] or admission_tickets
             for ticket in islice(cycle(sorted(eligible, key=lambda ticket: len(ticket.addons))), count):
                 ticket.addons.append(DoorAddOnIn(ticket_type.key, slot))
@@ -195,11 +199,11 @@ def _admitted_offers(spec: EventSpec, offers: list[Offer], rights: DoorRights) -
     """
 
     def admits(ticket_type: TicketType, slot: str | None) -> bool:
-        ticket = DoorSeatIn(ticket_type.key, slot)
+        ticket = DoorTicketIn(ticket_type.key, slot)
         addons = (
-            DoorAddOnIn(offer.category.key, key)
+            DoorAddOnIn(offer.ticket_type.key, key)
             for offer in offers
-            if offer.category.adds_to(ticket_type.key)
+            if offer.ticket_type.adds_to(ticket_type.key)
             for key in (None, *(addon_slot.key for addon_slot in offer.slots))
         )
         return (
@@ -210,7 +214,7 @@ def _admitted_offers(spec: EventSpec, offers: list[Offer], rights: DoorRights) -
 
     admitted = []
     for offer in offers:
-        slots = [slot for slot in offer.slots if admits(offer.category, slot.key)]
-        if slots or (not offer.slots and admits(offer.category, None)):
+        slots = [slot for slot in offer.slots if admits(offer.ticket_type, slot.key)]
+        if slots or (not offer.slots and admits(offer.ticket_type, None)):
             admitted.append(offer._replace(slots=slots))
     return admitted

@@ -128,7 +128,7 @@ class BoxOfficePages(PageGroup):
         is_paid = action in list(MoneySource)
         if not is_paid and action not in ("unpaid", "reserve"):
             return await redisplay()
-        if not basket.seats:
+        if not basket.tickets:
             return await redisplay(faults={"seats": labels["nothing_chosen"]})
         if action == "reserve" and not name:
             return await redisplay(faults={"name": labels["name_missing"]})
@@ -248,7 +248,7 @@ class BoxOfficePages(PageGroup):
         list_key = "" if "all" in lenient_query(request.scope) else _list_key(request) or ""
         rights = await self._devices.access.device_rights(cashier.device)
         basket = Basket(view, fields, rights, list_key, self.console.clock.now_ms())
-        if basket.seats and (hall := hall_of(view.event.spec)):
+        if basket.tickets and (hall := hall_of(view.event.spec)):
             basket.suggest_seats(Occupancy(hall, await self._queries.taken_seats(view.event.id)))
         return basket
 
@@ -280,8 +280,8 @@ class BoxOfficePages(PageGroup):
             qr_code=partial(self._links.ticket_qr_code, event.id),
             items=registration.places() if registration else (),
             ticket_kind_label=ticket_kind_label,
-            scheduled_for=lambda seat: (
-                scheduled_for(registration, event.spec, [seat]) if registration else event.spec
+            scheduled_for=lambda ticket_number: (
+                scheduled_for(registration, event.spec, [ticket_number]) if registration else event.spec
             ),
             list_days=list_days,
         )
@@ -321,7 +321,7 @@ class BoxOfficePages(PageGroup):
             dates=await self._date_tabs(cashier),
             sources=offered_sources(spec),
             url=partial(_url, request),
-            spots_text=partial(reserved_seats_label, language=cashier.language),
+            seats_text=partial(reserved_seats_label, language=cashier.language),
             csrf=cashier.csrf,
             key=(not is_refused and fields.get("key")) or self.console.random_bytes.token(18).hex(),
             fields=fields,
@@ -342,8 +342,12 @@ async def _check_in(cashier: Helper, sale: str, scan_id: str, list_key: str | No
         raise Problem("not_on_list")
     for ticket in (await cashier.api.read(DoorSaleOut, _api_path(cashier, f"door-sales/{sale}"))).tickets:
         if not ticket.checked_in_at:
-            # `seat` is the ticket's number. `holder` counts its transfers, as in the ticket's QR code.
-            scan = {"seat": ticket.seat, "holder": ticket.holder, "scan_id": f"{scan_id}/{ticket.seat}"}
+            # `holder` counts its transfers, as in the ticket's QR code.
+            scan = {
+                "seat": ticket.ticket_number,
+                "holder": ticket.holder,
+                "scan_id": f"{scan_id}/{ticket.ticket_number}",
+            }
             await cashier.api.post(_api_path(cashier, "check-ins"), scan | {"list": list_key})
 
 

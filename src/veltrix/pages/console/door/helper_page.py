@@ -294,7 +294,7 @@ class HelperPages(PageGroup):
         hints = {}
         for registration_id in registration_ids:
             view = await reader.read(RegistrationView, f"/v1/registrations/{registration_id}")
-            for ticket in view.registration.seats:
+            for ticket in view.registration.items:
                 email = (ticket.attendee and ticket.attendee.email) or (view.contact and view.contact.email)
                 hints[ticket.number] = _mask_email(email or "")
         return json_response({"seats": hints})
@@ -376,7 +376,7 @@ class HelperPages(PageGroup):
                 "key": check_in_list.key,
                 "title": list_titles.get(check_in_list.key) or check_in_list.title.best(language),
                 "is_day": spec.day(check_in_list.key) is not None,
-                "categories": list(check_in_list.categories),
+                "categories": list(check_in_list.ticket_types),
                 "times": check_in_list.times,
                 **schedule_rule(spec, check_in_list.key),
                 "opens_at": None if check_in_list.window is None else _iso(check_in_list.window.opens_ms),
@@ -398,7 +398,7 @@ class HelperPages(PageGroup):
             "locale": browser_locale(language),
             "decimals": {
                 ticket_type.currency: MINOR_DIGITS.get(ticket_type.currency, 2)
-                for ticket_type in spec.categories
+                for ticket_type in spec.ticket_types
             },
             # The prefix of the ids that the page gives to its scans.
             "device": device.id[-12:],
@@ -406,9 +406,9 @@ class HelperPages(PageGroup):
             "until_ms": device.value.until_ms,
             "csrf": helper.csrf,
             "categories": {
-                ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.categories
+                ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.ticket_types
             },
-            "group_sizes": {group.key: group.admits for group in spec.categories if group.admits > 1},
+            "group_sizes": {group.key: group.admits for group in spec.ticket_types if group.admits > 1},
             "questions": _question_labels(spec, language),
             "lists": lists,
             # Whether the helper can check people in without choosing a list.
@@ -424,7 +424,7 @@ class HelperPages(PageGroup):
 
 def _addresses(registration: RegistrationOut) -> str:
     """Return all e-mail addresses of a registration, case-folded."""
-    people = [registration.contact, *(ticket.attendee for ticket in registration.seats)]
+    people = [registration.contact, *(ticket.attendee for ticket in registration.items)]
     return "\n".join((person.email or "").casefold() for person in people if person)
 
 
@@ -448,7 +448,7 @@ def _name_if_ticketless(registration: RegistrationOut, words: list[str]) -> str:
 
     This is so when all tickets in their name were cancelled or transferred. Otherwise return an empty string.
     """
-    contact, tickets = registration.contact, registration.seats
+    contact, tickets = registration.contact, registration.items
     if not contact or not matches_search(f"{contact.name} {contact.email}", " ".join(words)):
         return ""
     own_tickets = [ticket for ticket in tickets if ticket.addon_to is UNSET]  # without add-ons

@@ -19,15 +19,17 @@ class Sale(msgspec.Struct):
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     """The phone's id for this request, by which a retry is recognized."""
-    category: Annotated[str, Meta(max_length=64)]
+    ticket_type: Annotated[str, Meta(max_length=64)] = msgspec.field(name="category")
     """The key of the ticket type."""
     paid: bool = False
     name: Annotated[str, Meta(max_length=limits.NAME_MAX_CHARS)] = ""
     list: Annotated[str, Meta(max_length=64)] | None = None
     """The key of the check-in list."""
     undo: bool = False
-    count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
-    steps: Annotated[tuple[str, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
+    count: Annotated[int, Meta(ge=1, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
+    steps: Annotated[tuple[str, ...], Meta(max_length=limits.TICKETS_PER_REGISTRATION_MAX)] | UnsetType = (
+        UNSET
+    )
     """The type of each ticket if the sale spans price steps, such as ("early", "regular")."""
 
 
@@ -38,18 +40,18 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
     """
     offers = [
         _offer(spec, ticket_type, now_ms, free)
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.addon_to is None
         and ticket_type.admits == 1  # those pages support neither group tickets nor donations
         and not ticket_type.hidden
         and is_sold_now(spec, ticket_type, now_ms, free)
     ]
-    return {"sale": offers, "most": spec.seats_per_registration}
+    return {"sale": offers, "most": spec.tickets_per_registration}
 
 
 def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
     """Describe a ticket type on sale. `seats` lists each ticket's price for the largest possible order."""
-    requested_keys = [ticket_type.key] * spec.seats_per_registration
+    requested_keys = [ticket_type.key] * spec.tickets_per_registration
     # A large order may exhaust one price step, such as early bird, and continue at the next.
     stepped_keys = ticket_types_across_steps(spec, requested_keys, now_ms, free)
     remaining = Counter(free)

@@ -76,7 +76,7 @@ class DoorPages(PageGroup):
             )
             # Preselect the current day's list, or else the first list that has not closed.
             fields = {"list": day.key if day else next(unclosed_list_keys, "")}
-            return _render(visitor, "check_ticket.html", event, seat=None, fields=fields)
+            return _render(visitor, "check_ticket.html", event, ticket=None, fields=fields)
         if dialog == "takings":  # the money that each device has collected
             summary = await visitor.api.read(DoorSummaryOut, f"/v1/events/{event.id}/door-summary")
             names = {
@@ -119,7 +119,9 @@ class DoorPages(PageGroup):
             ticket = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
             # Every refusal that means a cancelled ticket gets the same message.
-            shown_problem = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
+            shown_problem = (
+                Problem(Refusal.UNKNOWN_TICKET) if scan_result(problem) == "cancelled" else problem
+            )
             faults = {"ticket": " ".join(visitor.faults(shown_problem).values())}
             # `members` holds the additional JSON fields of the error response.
             if first_check_in := problem.members.get("checked_in"):
@@ -135,7 +137,7 @@ class DoorPages(PageGroup):
                 )
                 faults["ticket"] = visitor.text["door"]["wrong_day"].format(days=", ".join(days))
             return _render(
-                visitor, "check_ticket.html", event, shown_problem, seat=None, fields=fields, faults=faults
+                visitor, "check_ticket.html", event, shown_problem, ticket=None, fields=fields, faults=faults
             )
         spec = (await self._event_cache.latest(event.id)).event.spec
         slots = _slots_at_door(spec, ticket, fields.get("list", ""))
@@ -143,7 +145,7 @@ class DoorPages(PageGroup):
             visitor,
             "check_ticket.html",
             event,
-            seat=ticket,
+            ticket=ticket,
             fields=fields,
             slots=[slot_label(spec, slot, visitor.fmt) for slot in slots],
             warning=" · ".join(
@@ -268,7 +270,7 @@ def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Sl
     """
     slots = [slot for key in ticket.slots or () if (slot := find_slot(spec, key))]
     slots_of_list = [slot for slot in slots if slot.row.key == list_key]
-    return slots_of_list or [slot for slot in slots if ticket.category in slot.row.categories]
+    return slots_of_list or [slot for slot in slots if ticket.ticket_type in slot.row.ticket_types]
 
 
 def _answer_warning(visitor: Visitor, spec: EventSpec, ticket: CheckedIn) -> str:
@@ -302,9 +304,9 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     titles |= {
         check_in_list.key: text_of(check_in_list.title, visitor) for check_in_list in event.check_in_lists
     }
-    addon_keys = {ticket_type.key for ticket_type in event.categories if not ticket_type.is_for_people}
+    addon_keys = {ticket_type.key for ticket_type in event.ticket_types if not ticket_type.is_for_people}
     for item in event.programme:
-        if item.slots and item.slots.categories[0] in addon_keys:
+        if item.slots and item.slots.ticket_types[0] in addon_keys:
             titles[item.slots.key] = f"{text_of(item.title, visitor)} · {item.time}"
     return {key: title for key, title in titles.items() if key not in cancelled_day_keys}
 
@@ -325,8 +327,8 @@ def _describe_list_rules(visitor: Visitor, event: EventOut, check_in_list: Check
     words = visitor.text["door"]
     fmt = visitor.fmt
     zone = event.time_zone
-    titles = ticket_type_titles(visitor, event) if check_in_list.categories else {}
-    yield ", ".join(dict.fromkeys(titles[key] for key in check_in_list.categories)) or words["everybody"]
+    titles = ticket_type_titles(visitor, event) if check_in_list.ticket_types else {}
+    yield ", ".join(dict.fromkeys(titles[key] for key in check_in_list.ticket_types)) or words["everybody"]
     yield words["often"].format(count=check_in_list.times) if check_in_list.times else words["any_times"]
     if check_in_list.opens_at:
         yield words["from"].format(time=fmt.when(check_in_list.opens_at, zone, short=True))

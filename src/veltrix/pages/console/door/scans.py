@@ -33,9 +33,9 @@ RETRY_RESULT: Final = "again"
 RESULT_BY_PROBLEM_CODE: Final[dict[str, str]] = {
     "invalid_ticket": "unreadable",
     Refusal.EVENT_CANCELLED: "event_cancelled",
-    Refusal.UNKNOWN_SEAT: "cancelled",
+    Refusal.UNKNOWN_TICKET: "cancelled",
     Refusal.TICKET_REPLACED: "transferred",
-    Refusal.PRACTICE_TICKET: "practice",  # a ticket bought in test mode
+    Refusal.TEST_MODE_TICKET: "practice",  # a ticket bought in test mode
     Refusal.NOT_ON_LIST: "not_on_list",
     Refusal.LIST_NOT_OPEN: "list_not_open",
     Refusal.ALREADY_CHECKED_IN: "used",
@@ -62,9 +62,9 @@ class Scan(msgspec.Struct):
     list: Annotated[str, Meta(max_length=64)] | None = None
     """The key of the check-in list."""
     undo: bool = False
-    ticket: Annotated[str, Meta(max_length=500)] = ""
-    """The scanned text. A check-in by name sends `seat` and `holder` instead."""
-    seat: int = 0
+    ticket_code: Annotated[str, Meta(max_length=500)] = msgspec.field(default="", name="ticket")
+    """The scanned text. A check-in by name sends `ticket_number` and `holder` instead."""
+    ticket_number: int = msgspec.field(default=0, name="seat")
     """The ticket's number."""
     holder: int = 0
     """The ticket's holder version, which rises with each transfer to another person."""
@@ -113,7 +113,9 @@ class Scanner:
         by_registration: dict[int | str, list[Scan]] = {}
         for scan in scans:
             # A scan that names no registration is grouped by its ticket number, or else runs alone.
-            by_registration.setdefault(scan.registration or scan.seat or scan.scan_id, []).append(scan)
+            by_registration.setdefault(scan.registration or scan.ticket_number or scan.scan_id, []).append(
+                scan
+            )
 
         async def scan_sequentially(batch: list[Scan]) -> list[Result]:
             return [await self.scan(helper, scan) for scan in batch]
@@ -129,7 +131,11 @@ class Scanner:
             return await self._pay(helper, scan)
         event_id = helper.cached_event.event.id
         body: dict[str, Any] = {"scan_id": scan.scan_id, "scanned_at": scan.scanned_at, "undo": scan.undo}
-        body |= {"ticket": scan.ticket} if scan.ticket else {"seat": scan.seat, "holder": scan.holder}
+        body |= (
+            {"ticket": scan.ticket_code}
+            if scan.ticket_code
+            else {"seat": scan.ticket_number, "holder": scan.holder}
+        )
         if scan.list:
             body["list"] = scan.list
         try:
@@ -180,13 +186,13 @@ class Scanner:
         if is_id(REGISTRATION, scan.registration):
             registration = await self._queries.registration(scan.registration)
         # The phone supplied these ids, so check that they name a ticket of this event.
-        if registration is None or scan.seat not in registration.item_numbers():
+        if registration is None or scan.ticket_number not in registration.item_numbers():
             return
         if registration.event != helper.cached_event.event.id:
             return
         conflict = OfflineConflict(
             registration=registration.id,
-            seat=scan.seat,
+            ticket_number=scan.ticket_number,
             list=scan.list or "",
             reason=problem.code,
             device=helper.device.id,
@@ -208,11 +214,11 @@ def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
     """A checked-in ticket as the page shows it."""
     payment = checked_in.payment
     return {
-        "seat": checked_in.seat,  # the ticket's number
+        "seat": checked_in.ticket_number,  # the ticket's number
         "registration": checked_in.registration,
         "name": checked_in.attendee.name if checked_in.attendee else "",
-        "category": checked_in.category,  # the ticket type
-        "spot": checked_in.spot or "",  # the reserved seat
+        "category": checked_in.ticket_type,  # the ticket type
+        "spot": checked_in.seat or "",  # the reserved seat
         "addons": checked_in.addons or [],
         "unanswered": checked_in.unanswered or [],
         "due_minor": max(0, payment.due_minor) if payment else 0,

@@ -27,7 +27,7 @@ def schedule_rule(spec: EventSpec, key: str) -> dict[str, Any]:
         "rows": [row.key for row in spec.slot_rows if row.day == key],
         "whole": [
             ticket_type.key
-            for ticket_type in spec.categories
+            for ticket_type in spec.ticket_types
             if ticket_type.valid_days is None or key in ticket_type.valid_days
         ],
     }
@@ -40,7 +40,7 @@ def slot_settings(spec: EventSpec, language: str) -> dict[str, Any]:
         "rows": {
             slot.row.key: {
                 "title": slot.title.best(language),
-                "categories": slot.row.categories,
+                "categories": slot.row.ticket_types,
                 "starts_ms": slot.planned_start_ms,
                 "length_ms": slot.planned_end_ms - slot.planned_start_ms,
                 "numbering": slot.row.numbering,

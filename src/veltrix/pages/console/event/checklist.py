@@ -161,7 +161,7 @@ class _StepBuilder:
         event = self._event
         counted_keys = set(
             counted_pools(
-                ticket_type.pools for ticket_type in event.categories if ticket_type.addon_to is None
+                ticket_type.pools for ticket_type in event.ticket_types if ticket_type.addon_to is None
             )
         )
         capacity = sum(pool.capacity for pool in event.pools if pool.key in counted_keys)
@@ -172,7 +172,7 @@ class _StepBuilder:
         visitor, path = self._visitor, f"{self._event_path}/settings"
         presentation = await visitor.api.read(PresentationOut, presentation_path(self._event.id))
         names = ", ".join(card.name for section in presentation.sections for card in section.cards)
-        texts = (presentation.instructions, *presentation.category_instructions.values())
+        texts = (presentation.instructions, *presentation.ticket_type_instructions.values())
         instructions = " · ".join(text_of(text, visitor) for text in texts if text)
         steps = (
             self._step("join_url", self._event.join_url or "", f"{path}/venue?from=overview"),

@@ -258,7 +258,7 @@ async def _cancel_dialog(
         and not _has_passed(visitor, event, day.planned_end)
         and is_paid(event),
         # Whether a ticket type is valid only on certain days, including this one.
-        has_day_tickets=any(day.key in (ticket_type.days or ()) for ticket_type in event.categories),
+        has_day_tickets=any(day.key in (ticket_type.days or ()) for ticket_type in event.ticket_types),
         impact=impact,
         forecast=await mail_forecast(visitor, event.time_zone, impact.people, bulk=False) if impact else "",
         fields=fields,

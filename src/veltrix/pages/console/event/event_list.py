@@ -6,7 +6,7 @@ too, but are not listed separately. An occurrence has no `event` id until its ev
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 from urllib.parse import urlencode
@@ -16,6 +16,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.values import replace
 from veltrix.features.events.visible_events import NO_SERIES
 from veltrix.features.organizers.drafts import DraftList
 from veltrix.features.registrations.summaries import EventSummary
@@ -25,8 +26,9 @@ from veltrix.features.tasks.kinds import TaskKind
 from veltrix.features.tasks.operations import OpenTasks, SearchResult
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.formatting.number_parsing import whole_number
-from veltrix.foundation.schemas.events import EventOut, Seats
+from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.payment_methods import TextOut
+from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.event_days import schedule_of
 from veltrix.pages.console.common.events import is_paid, text_of

@@ -125,7 +125,7 @@ class ImportPages(PageGroup):
         words = visitor.text["columns"]
         ticket_type_options = [
             (ticket_type.key, titles[ticket_type.key])
-            for ticket_type in event.categories
+            for ticket_type in event.ticket_types
             if ticket_type.addon_to is None
         ]
         statuses = _statuses(upload, fields)

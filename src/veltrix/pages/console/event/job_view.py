@@ -154,8 +154,8 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
     # Pairs of a sentence and its amount in minor currency units. `unsent_minor` is owed but cannot be sent,
     # `record_minor` is recorded as paid, and `give_back_minor` is refunded.
     amount_sentences = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
-    if job.seats:  # the number of unpaid tickets that the job cancels
-        yield words["seats"].format(count=job.seats)
+    if job.ticket_count:  # the number of unpaid tickets that the job cancels
+        yield words["seats"].format(count=job.ticket_count)
     if job.total and params["action"] not in _ACTIONS_WITHOUT_MAIL:
         yield visitor.mail_notice(words["mailed"])
     # Whether only a part of the price is refunded after a cancellation, and the organizer keeps the rest.
@@ -170,7 +170,7 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         )
     ):
         yield hint
-    # An action that names a ticket type (`category`) discontinues that type.
+    # An action that names a ticket type discontinues that type.
     if params.get("category") and job.total:
         amount_sentences.insert(0, (discontinuation_words["give_back"], job.give_back_minor))
         if not job.give_back_minor:
@@ -181,7 +181,7 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         amount_sentences.insert(0, (words["goes_back"], job.give_back_minor))
     for text, amount_minor in amount_sentences:
         if amount_minor:
-            yield text.format(amount=visitor.fmt.money(amount_minor, event.categories[0].price.currency))
+            yield text.format(amount=visitor.fmt.money(amount_minor, event.ticket_types[0].price.currency))
 
 
 def _hold_warning(visitor: Visitor, event: EventOut) -> str:
@@ -197,6 +197,8 @@ def _is_held(person: ListedPerson, event: EventOut) -> bool:
 
     An `arrangement`, such as "paid elsewhere" or "free", overrides the event's payment terms.
     """
-    priced_type_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.price.amount_minor}
-    type_keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
+    priced_type_keys = {
+        ticket_type.key for ticket_type in event.ticket_types if ticket_type.price.amount_minor
+    }
+    type_keys = (key for ticket in person.tickets for key in (ticket.ticket_type, *ticket.addons))
     return person.arrangement is None and not priced_type_keys.isdisjoint(type_keys)

@@ -288,7 +288,7 @@ async def _form(
 
 
 async def _first_recipients(visitor: Visitor, event: EventOut, to: Fields) -> RegistrationPage:
-    selection = default_selection(event) | without_donors(to, event.categories)
+    selection = default_selection(event) | without_donors(to, event.ticket_types)
     return await search_orders(visitor, selection, _PREVIEW_RECIPIENTS_MAX)
 
 

@@ -28,7 +28,8 @@ from veltrix.features.registrations.summaries import EventSummary, PaymentTotals
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.days import CancellationImpact
-from veltrix.foundation.schemas.events import EventOut, Seats
+from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
@@ -46,7 +47,7 @@ from veltrix.pages.console.common.pages import (
     on_problem,
 )
 from veltrix.pages.console.common.sale_status import Occupancy, occupancy_of
-from veltrix.pages.console.common.ticket_types import is_over, seat_limit, ticket_types
+from veltrix.pages.console.common.ticket_types import is_over, ticket_limit, ticket_types
 from veltrix.pages.console.event.checklist import checklist_of
 from veltrix.pages.console.event.comparable_events import comparable_events
 from veltrix.pages.console.event.draw import draw_card
@@ -73,14 +74,14 @@ _SUMMARY_TIMEOUT_S: Final = 0.7
 class SalesRow(NamedTuple):
     """The sales of one ticket type."""
 
-    category: str
+    ticket_type: str
     """The comma-separated keys of the price steps, to filter the People tab."""
     title: str
     price: str
     taken: int
     waiting: int
     most: int
-    """The ticket type's capacity, or 0 if no capacity is shown (see `seat_limit`)."""
+    """The ticket type's capacity, or 0 if no capacity is shown (see `ticket_limit`)."""
 
 
 class OverviewPages(PageGroup):
@@ -236,20 +237,22 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
     sales_rows = []
     stepped_types = ticket_types(event)
     for stepped_type in stepped_types:
-        step_totals = [row for row in totals.tickets if row.category in stepped_type.keys]
+        step_totals = [row for row in totals.tickets if row.ticket_type in stepped_type.keys]
         final_step = stepped_type.last
         taken, waiting = sum(row.taken for row in step_totals), sum(row.waiting for row in step_totals)
         if not (step_totals and (taken or waiting or not is_over(final_step.closes_at, visitor.fmt.now_ms))):
             continue
-        sold_step_keys = {row.category for row in step_totals if row.taken} or {final_step.key}
-        prices = (ticket_type.price for ticket_type in event.categories if ticket_type.key in sold_step_keys)
+        sold_step_keys = {row.ticket_type for row in step_totals if row.taken} or {final_step.key}
+        prices = (
+            ticket_type.price for ticket_type in event.ticket_types if ticket_type.key in sold_step_keys
+        )
         price = " / ".join(visitor.fmt.price(step.amount_minor, step.currency) for step in prices)
-        limit = 0 if event.status == "cancelled" else seat_limit(event, stepped_type, stepped_types)
+        limit = 0 if event.status == "cancelled" else ticket_limit(event, stepped_type, stepped_types)
         # The totals count seats, but the row counts tickets: 8 seats are 2 group tickets for four.
-        taken, waiting, limit = (seats // stepped_type.seat_count for seats in (taken, waiting, limit))
+        taken, waiting, limit = (seats // stepped_type.item_count for seats in (taken, waiting, limit))
         sales_rows.append(
             SalesRow(
-                category=",".join(stepped_type.keys),
+                ticket_type=",".join(stepped_type.keys),
                 title=titles[stepped_type.key],
                 price=price,
                 taken=taken,
@@ -262,8 +265,8 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:
     """Count the people on the waitlist. One order may be for several people."""
-    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
-    return sum(row.waiting for row in totals.tickets if row.category in admission_keys)
+    admission_keys = {ticket_type.key for ticket_type in event.ticket_types if ticket_type.is_for_people}
+    return sum(row.waiting for row in totals.tickets if row.ticket_type in admission_keys)
 
 
 async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: EventOut | None) -> Chart | None:
@@ -352,7 +355,7 @@ async def _cancellation_note(
 ) -> str:
     notes = [visitor.text["reschedule"]["may_have_happened"]] if event.status == "ended" else []
     if impact.paid_elsewhere:
-        amount = visitor.fmt.money(impact.elsewhere_minor, event.categories[0].price.currency)
+        amount = visitor.fmt.money(impact.elsewhere_minor, event.ticket_types[0].price.currency)
         words = visitor.text["questions"]["choices"]
         notes.append(words["paid_elsewhere"].format(count=impact.paid_elsewhere, money=amount))
     return " ".join([*notes, await mail_forecast(visitor, event.time_zone, people, bulk=False)]).strip()
@@ -367,9 +370,9 @@ def _is_full_refund_promised(event: EventOut, now_ms: int) -> bool:
 def _is_occurrence(event: EventOut) -> bool:
     """Whether the event is an occurrence of a series.
 
-    A series can also have an event that only sells multi-visit passes. Its ticket types have a `card`.
+    A series can also have an event that only sells multi-visit passes.
     """
-    return bool(event.series) and not event.categories[0].card
+    return bool(event.series) and not event.ticket_types[0].pass_terms
 
 
 def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]) -> EventOut | None:

@@ -157,8 +157,8 @@ class PrintPages(PageGroup):
                 (keys, title)
                 for keys, title in ticket_type_filters(visitor, event).items()
                 if any(
-                    category.is_for_people and category.key in keys.split(",")
-                    for category in event.categories
+                    ticket_type.is_for_people and ticket_type.key in keys.split(",")
+                    for ticket_type in event.ticket_types
                 )
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
@@ -221,7 +221,9 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
         fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if design.badges.colours else ""
         # The palette is repeated, because there may be more ticket types than colours.
-        default_colours = dict(zip(_ticket_type_keys(event), _COLOURS * len(event.categories), strict=False))
+        default_colours = dict(
+            zip(_ticket_type_keys(event), _COLOURS * len(event.ticket_types), strict=False)
+        )
         fields |= {
             f"{_COLOUR_FIELD_PREFIX}{key}": colour
             for key, colour in (default_colours | design.badges.colours).items()

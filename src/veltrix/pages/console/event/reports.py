@@ -44,7 +44,7 @@ class Answers(NamedTuple):
 class ReportPages(PageGroup):
     @console_page("GET", "/events/{event}/reports", "reports", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """Show the report, optionally filtered by ticket type (`category`).
+        """Show the report, optionally filtered by ticket type.
 
         The query parameter `question` opens a dialog with all answers to one question, and `print` opens the
         print dialog.

@@ -22,7 +22,7 @@ from veltrix.features.organizers.branding import BrandingOut
 from veltrix.formats.formatting.postal_addresses import needs_postcode
 from veltrix.formats.formatting.vat_ids import parse_vat_id
 from veltrix.foundation.schemas.countries import country_names
-from veltrix.foundation.schemas.events import CategoryOut
+from veltrix.foundation.schemas.events import TicketTypeOut
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import text_of
@@ -249,32 +249,32 @@ def _lacks_postcode(body: dict[str, Any]) -> bool:
     )
 
 
-def _lacks_vat(ticket_type: CategoryOut) -> bool:
+def _lacks_vat(ticket_type: TicketTypeOut) -> bool:
     return not ticket_type.tax_percent
 
 
-def _vat_percents(ticket_type: CategoryOut) -> set[float]:
+def _vat_percents(ticket_type: TicketTypeOut) -> set[float]:
     """Return all VAT rates of a ticket type. Parts of its price, such as a meal, may have their own rates."""
     return {ticket_type.tax_percent, *(part.tax_percent for part in ticket_type.tax_parts)}
 
 
-def _has_vat(ticket_type: CategoryOut) -> bool:
+def _has_vat(ticket_type: TicketTypeOut) -> bool:
     return any(_vat_percents(ticket_type))
 
 
-def _has_non_french_vat(ticket_type: CategoryOut) -> bool:
+def _has_non_french_vat(ticket_type: TicketTypeOut) -> bool:
     return not _vat_percents(ticket_type) <= FRENCH_VAT_PERCENTS
 
 
 async def _find_ticket_type(
-    visitor: Visitor, predicate: Callable[[CategoryOut], bool], *statuses: str
+    visitor: Visitor, predicate: Callable[[TicketTypeOut], bool], *statuses: str
 ) -> str:
     """Return "TICKET TYPE, EVENT" for the first paid ticket type that matches `predicate`; empty if none.
 
     Only events with one of the given statuses are searched.
     """
     for event in await current_events(visitor, *statuses):
-        for ticket_type in event.categories:
+        for ticket_type in event.ticket_types:
             if ticket_type.price.amount_minor and predicate(ticket_type):
                 return f"{text_of(ticket_type.title, visitor)}, {text_of(event.title, visitor)}"
     return ""

@@ -186,9 +186,9 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         "end_practice" if account.provider == "practice" else "remove_account"
     ) + "_selling" * bool(online_only_events)
     words = visitor.text["payment_account"]
-    # `practised` is the number of orders made in test mode.
-    test_orders_note = words["practised" if account.practised else "practised_zero"].format(
-        count=account.practised
+    # `test_mode_orders` is the number of orders made in test mode.
+    test_orders_note = words["practised" if account.test_mode_orders else "practised_zero"].format(
+        count=account.test_mode_orders
     )
     return ask_confirmation(
         visitor,

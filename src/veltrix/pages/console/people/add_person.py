@@ -12,8 +12,9 @@ from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.orders.registration import Arrangement
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.schemas.countries import country_names
-from veltrix.foundation.schemas.events import EventOut, Seats
+from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import Registered
+from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import read_event
@@ -66,7 +67,7 @@ class AddPersonPages(PageGroup):
         )
         # A donation has no attendee to answer questions.
         is_donation = any(
-            ticket_type.key == type_key and ticket_type.is_donation for ticket_type in event.categories
+            ticket_type.key == type_key and ticket_type.is_donation for ticket_type in event.ticket_types
         )
         ticket_body: dict[str, object] = {
             "category": type_key,
@@ -91,7 +92,7 @@ class AddPersonPages(PageGroup):
                 body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
                 # The price that the organizer typed overrides the price that the form showed.
                 if arrangement == _PAID and fields.get("price", "").strip():
-                    currency = event.categories[0].price.currency
+                    currency = event.ticket_types[0].price.currency
                     ticket_body["price_minor"] = price_of(fields | {"currency": currency}, "price")[
                         "amount_minor"
                     ]
@@ -130,8 +131,8 @@ class AddPersonPages(PageGroup):
                 if slot.free
             ],
             # The ticket types and add-ons that are booked with a time slot.
-            timed={key for row in slot_rows.values() for key in row.settings.categories},
-            spots=await free_seat_options(visitor, event),
+            timed={key for row in slot_rows.values() for key in row.settings.ticket_types},
+            seats=await free_seat_options(visitor, event),
             areas=area_names(event, visitor.text["seating"]["areas"]),
             countries=country_names(visitor.language),
             arrangements=_ARRANGEMENTS if may_arrange else (),
@@ -145,24 +146,24 @@ def _slot_request(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, 
     """Return the ticket fields that book a time slot, and the keys of the add-ons that this requires.
 
     A slot is either booked with the ticket type itself, like a museum's entry time, or sold as an add-on,
-    like a guided tour. `item.slots.categories` names the ticket types, or the one add-on, that book it.
+    like a guided tour. `item.slots.ticket_types` names the ticket types, or the one add-on, that book it.
     """
     for item in event.programme:
-        if item.slots and item.slots.key == row_key_of(slot) and type_key not in item.slots.categories:
-            addon_key = item.slots.categories[0]
+        if item.slots and item.slots.key == row_key_of(slot) and type_key not in item.slots.ticket_types:
+            addon_key = item.slots.ticket_types[0]
             return {"timed_addons": [{"category": addon_key, "slot": slot}]}, [addon_key]
     return {"slot": slot} if slot else {}, []
 
 
 async def _seat_request(visitor: Visitor, event: EventOut, seat: str, type_key: str) -> dict[str, object]:
-    """Return the ticket fields that request this reserved seat (`spot` in the API).
+    """Return the ticket fields that request this reserved seat.
 
     Raises `Problem` if the seat is unavailable, since the API would choose another.
     """
     if not seat:
         return {}
     options = await free_seat_options(visitor, event)
-    pools = next((ticket_type.pools for ticket_type in event.categories if ticket_type.key == type_key), [])
+    pools = next((ticket_type.pools for ticket_type in event.ticket_types if ticket_type.key == type_key), [])
     if not any(seat in dict(options.get(pool, ())) for pool in pools):
         raise invalid_body(FieldFault("/spot", "seat_not_free"))
     return {"spot": seat}
@@ -179,6 +180,6 @@ def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:
     """Whether any ticket type or extra has a price, considering only `keys` if given."""
     return any(
         ticket_type.price.amount_minor
-        for ticket_type in event.categories
+        for ticket_type in event.ticket_types
         if keys is None or ticket_type.key in keys
     )

@@ -1,7 +1,7 @@
 """Helpers for the console's order page: form answers, multi-visit passes, and erasure of personal data.
 
 The registration form asks some questions once per order, such as the company, and others once per ticket,
-such as the meal. The API lists an order's tickets as `seats`.
+such as the meal.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from veltrix.formats.formatting.time_parsing import typed_instant
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import (
     BalanceOut,
-    CardLeft,
     ConsentOut,
+    PassBalance,
     RegistrationOut,
     RegistrationView,
-    SeatOut,
+    TicketOut,
 )
 from veltrix.pages.console.common.events import text_of
 from veltrix.pages.console.common.pages import Fields, Visitor
@@ -40,7 +40,7 @@ _PLAIN_AMOUNT: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
 """Matches an amount without a currency or thousands separators, such as 12 or 12,50."""
 
 
-def sort_with_extras(tickets: Sequence[SeatOut]) -> list[SeatOut]:
+def sort_with_extras(tickets: Sequence[TicketOut]) -> list[TicketOut]:
     """Sort tickets so that each is followed by its add-ons, whose `addon_to` is that ticket's number."""
     positions = {ticket.number: position for position, ticket in enumerate(tickets)}
     return sorted(
@@ -53,7 +53,7 @@ def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str)
 
     "12 + 8" becomes 20 in the event's currency. Text that is not numeric, such as "voucher", stays as it is.
     """
-    currency = event.categories[0].price.currency
+    currency = event.ticket_types[0].price.currency
     parts = imported_text.split(" + ")  # the import joins the amounts of an order's rows, as in "12 + 8"
     parse_results = [
         parse_amount(part, currency, visitor.language) for part in parts if _PLAIN_AMOUNT.fullmatch(part)
@@ -97,7 +97,7 @@ def answers_of(
             *_format_metadata(visitor, registration, without),
         ]
     }
-    for position, ticket in enumerate(registration.seats, 1):
+    for position, ticket in enumerate(registration.items, 1):
         answers[ticket.number] = _format_answers(
             visitor, event, ticket.answers or {}, consents, position, f"{file_url_prefix}{ticket.number}"
         )
@@ -105,7 +105,7 @@ def answers_of(
     # Only the detailed `RegistrationView` says which answers are missing.
     for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
         label = question_labels.get(missing.question, missing.question)
-        answers[missing.seat or 0].append((label, visitor.text["person"]["answer_missing"]))
+        answers[missing.ticket_number or 0].append((label, visitor.text["person"]["answer_missing"]))
     return answers
 
 
@@ -194,7 +194,7 @@ def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut])
     ]
 
 
-def last_valid_day(event: EventOut, visit_pass: CardLeft) -> date:
+def last_valid_day(event: EventOut, visit_pass: PassBalance) -> date:
     """Return the last day on which a multi-visit pass is valid, in the event's time zone."""
     # `valid_until` is exclusive, so midnight belongs to the previous day.
     ends = datetime.fromisoformat(visit_pass.valid_until) - timedelta(seconds=1)
@@ -204,13 +204,13 @@ def last_valid_day(event: EventOut, visit_pass: CardLeft) -> date:
 def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict[str, Any]:
     """Build the request that sets a multi-visit pass's number of visits and last valid day.
 
-    A ticket type is a pass if it has a `card`.
+    A ticket type is a pass if it has `pass_terms`.
     """
     purchased_visits = sum(
-        ticket_type.card.visits
-        for ticket in order.seats
-        for ticket_type in event.categories
-        if ticket_type.key == ticket.category and ticket_type.card and ticket.status == "active"
+        ticket_type.pass_terms.visits
+        for ticket in order.items
+        for ticket_type in event.ticket_types
+        if ticket_type.key == ticket.ticket_type and ticket_type.pass_terms and ticket.status == "active"
     )
     visits = parse_count(fields.get("visits", ""))
     until = fields.get("until", "")

@@ -12,8 +12,9 @@ from urllib.parse import urlencode
 
 from veltrix.domain.events.event import WaitlistMode
 from veltrix.features.registrations.lists import RegistrationPage
-from veltrix.foundation.schemas.events import EventOut, Seats
+from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
+from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.pages.console.common.pages import Visitor
 from veltrix.pages.console.common.sale_status import occupancy_of
 from veltrix.pages.console.common.ticket_names import TicketNames
@@ -91,9 +92,9 @@ def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> 
     """
     pools = {key: price_steps.last.pools for price_steps in ticket_types(event) for key in price_steps.keys}
     tickets = [
-        ticket for ticket in registration.seats if ticket.status != "cancelled" and not ticket.addon_to
+        ticket for ticket in registration.items if ticket.status != "cancelled" and not ticket.addon_to
     ]
-    seats_needed = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
+    seats_needed = Counter(pool for ticket in tickets for pool in pools.get(ticket.ticket_type, ()))
     waitlist = event.waitlist
     # With a strict waitlist, nobody may overtake those who wait, even if seats are free.
     # Only with a single pool is it certain that they wait for the same seats as the applicant.
@@ -108,7 +109,7 @@ def _application(
     visitor: Visitor, event: EventOut, seats: Seats, registration: RegistrationOut
 ) -> Application:
     contact = registration.contact
-    active = [ticket for ticket in registration.seats if ticket.status != "cancelled"]
+    active = [ticket for ticket in registration.items if ticket.status != "cancelled"]
     tickets = TicketNames(visitor, event).summary(active)
     answers_by_ticket = answers_of(visitor, event, registration)
     answers = list(answers_by_ticket[0])  # key 0 holds the answers for the order as a whole
@@ -122,7 +123,7 @@ def _application(
         registration,
         contact.name if contact else visitor.text["people"]["erased"],
         contact.email if contact else "",
-        tickets if len(active) > 1 or len(event.categories) > 1 else "",
+        tickets if len(active) > 1 or len(event.ticket_types) > 1 else "",
         answers,
         outlook_of(event, seats, registration),
     )

@@ -1,8 +1,8 @@
 """The form in which an organizer corrects the names and answers of a registration and its tickets.
 
 The form has a section for the registration, with the fields `name`, `email` and `answer.KEY`, and one for
-each ticket (`seat` in the API). A ticket's fields are prefixed with its number, as in `3.name`. Saving
-compares the fields with the current values, and sends only the differences.
+each ticket. A ticket's fields are prefixed with its number, as in `3.name`. Saving compares the fields with
+the current values, and sends only the differences.
 
 A multiple-choice question has a checkbox `answer.KEY.CHOICE` per choice. Its empty field `answer.KEY` shows
 that the question was on the form, even if nothing is ticked.
@@ -22,7 +22,7 @@ from veltrix.foundation.schemas.registration_responses import (
     AttendeeOut,
     ContactOut,
     RegistrationView,
-    SeatOut,
+    TicketOut,
 )
 from veltrix.pages.console.common.pages import Fields
 
@@ -43,7 +43,7 @@ class FormSection:
     """The current answers, by question key."""
     name: str
     """The current name of the registration's contact, or of the ticket's attendee."""
-    seat: SeatOut | None = None
+    ticket: TicketOut | None = None
     """The ticket; None in the registration's section."""
     email: str = ""
 
@@ -67,7 +67,7 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
             email=contact.email,
         )
     ]
-    for ticket in view.registration.seats:
+    for ticket in view.registration.items:
         attendee = ticket.attendee or AttendeeOut("", None)
         if ticket.status != "cancelled" and ticket.admits and not attendee.email:
             # The request lists only the editable tickets, and the first section is not a ticket.
@@ -76,8 +76,8 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
             ticket_answers = ticket.answers or {}
             # The ticket types of this ticket and of its add-ons.
             type_keys = {
-                other.category
-                for other in view.registration.seats
+                other.ticket_type
+                for other in view.registration.items
                 if ticket.number in (other.number, other.addon_to)
             }
             questions = _with_former_choices(
@@ -90,15 +90,15 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
                     questions=questions,
                     current_answers=ticket_answers,
                     name=attendee.name,
-                    seat=ticket,
+                    ticket=ticket,
                 )
             )
     return sections
 
 
 def _is_asked(question: QuestionOut, type_keys: Collection[str]) -> bool:
-    """Whether a question applies to any of these ticket types. Without `categories`, it applies to all."""
-    return not question.categories or not set(question.categories).isdisjoint(type_keys)
+    """Whether a question applies to any of these ticket types. Without `ticket_types`, it applies to all."""
+    return not question.ticket_types or not set(question.ticket_types).isdisjoint(type_keys)
 
 
 def _with_former_choices(questions: Sequence[QuestionOut], answers: Mapping[str, Any]) -> list[QuestionOut]:
@@ -138,7 +138,7 @@ def current_field_values(sections: Sequence[FormSection]) -> Fields:
     fields: Fields = {}
     for section in sections:
         fields[f"{section.prefix}name"] = section.name
-        if section.seat is None:
+        if section.ticket is None:
             fields["email"] = section.email
         for question in section.questions:
             name = f"{section.prefix}answer.{question.key}"
@@ -181,10 +181,10 @@ def build_edit_patch(sections: Sequence[FormSection], fields: Fields) -> dict[st
     # Unchanged tickets are listed too, so that the positions in error messages match `section.pointer`.
     # Clearing a name removes the ticket's attendee.
     patch["seats"] = [
-        {"number": section.seat.number, "answers": changes.get("answers", {})}
+        {"number": section.ticket.number, "answers": changes.get("answers", {})}
         | ({"attendee": {"name": changes["name"]} if changes["name"] else None} if "name" in changes else {})
         for section, changes in zip(sections[1:], ticket_changes, strict=True)
-        if section.seat is not None
+        if section.ticket is not None
     ]
     return patch
 
@@ -195,7 +195,7 @@ def _section_changes(section: FormSection, before: Fields, fields: Fields) -> di
     name = fields.get(f"{section.prefix}name", section.name)
     if name != section.name:
         changed["name"] = name
-    if section.seat is None and fields.get("email", section.email) != section.email:
+    if section.ticket is None and fields.get("email", section.email) != section.email:
         changed["email"] = fields["email"]
     for question in section.questions:
         field = f"{section.prefix}answer.{question.key}"

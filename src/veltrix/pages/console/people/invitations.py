@@ -235,7 +235,9 @@ async def _form(
 ) -> HttpResponse:
     past_events = (await visitor.api.read(EarlierReach, f"/v1/events/{event.id}/earlier-people")).events
     faults = visitor.faults(problem)
-    max_tickets = min(event.seats_per_registration, event.seats_per_person or event.seats_per_registration)
+    max_tickets = min(
+        event.tickets_per_registration, event.tickets_per_person or event.tickets_per_registration
+    )
     return visitor.page(
         "invite_people.html",
         problem,

@@ -138,8 +138,8 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
         rows.append(DocumentRow(document, badge, is_last_of_previous_holder and not document.cancels))
     current = latest_by_buyer.get(invoices.order)
     issue_action = None
-    # No document is issued for an erased contact, a free order, or an order in test mode (`practice`).
-    if order.view.contact and invoices.total_minor and not order.registration.practice:
+    # No document is issued for an erased contact, a free order, or an order in test mode.
+    if order.view.contact and invoices.total_minor and not order.registration.test_mode:
         label = "write" if current is None else "add_address" if current.lacks_address else "again"
         issue_action = Action(words[label], f"{order.path}/invoices", icon="document")
     return DocumentsView(words, rows, current, issue_action)
@@ -190,7 +190,7 @@ def _lines(visitor: Visitor, order: Order, balance: BalanceOut) -> Iterator[Mone
 
 def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
     """Yield lines for tickets that were paid elsewhere or are complimentary."""
-    arrangements = {ticket.arrangement for ticket in order.registration.seats}
+    arrangements = {ticket.arrangement for ticket in order.registration.items}
     words = visitor.text["jobs"]["arrangements"]
     imported_amount = organizers_metadata(order.view.registration).get(AMOUNT_KEY, "")
     if Arrangement.PAID_ELSEWHERE in arrangements or imported_amount:

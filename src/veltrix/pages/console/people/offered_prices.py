@@ -28,6 +28,6 @@ async def offered_prices(visitor: Visitor, queries: Queries, registration_id: st
         ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=as_checkout)
         if order
         else prorated(event.spec, ticket_type, now_ms).price_minor
-        for ticket_type in event.spec.categories
+        for ticket_type in event.spec.ticket_types
         if is_offered(event.spec, ticket_type, now_ms, SalesChannel.ORGANIZER)
     }

@@ -1,4 +1,4 @@
-"""Loads the data for an order's page. In the API, `seats` are tickets and `spot` is a reserved seat."""
+"""Loads the data for an order's page."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from veltrix.foundation.schemas.registration_responses import (
     BalanceOut,
     RegistrationOut,
     RegistrationView,
-    SeatOut,
+    TicketOut,
 )
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.console.common.events import read_event, ticket_type_titles
@@ -82,11 +82,11 @@ class Order:
         return self.registration.status in ACTIVE and self.event.status != "cancelled"
 
     @property
-    def tickets(self) -> list[SeatOut]:
+    def tickets(self) -> list[TicketOut]:
         """The tickets that are not cancelled, excluding extras."""
         return [
             ticket
-            for ticket in self.registration.seats
+            for ticket in self.registration.items
             if ticket.status != "cancelled" and not ticket.addon_to
         ]
 
@@ -94,21 +94,21 @@ class Order:
     def guests(self) -> dict[str, AttendeeOut]:
         """The attendees whose e-mail address is not the buyer's, by address."""
         buyer_email = self.view.contact and self.view.contact.email
-        attendees = (ticket.attendee for ticket in self.registration.seats if ticket.attendee)
+        attendees = (ticket.attendee for ticket in self.registration.items if ticket.attendee)
         return {guest.email: guest for guest in attendees if guest.email and guest.email != buyer_email}
 
-    def title_of(self, ticket: SeatOut) -> str:
+    def title_of(self, ticket: TicketOut) -> str:
         """Return the names of the ticket's type, time slot and seat.
 
         The slot alone names an add-on, and the seat alone a further member of a group.
         """
-        omits_type = (ticket.slot and ticket.addon_to) or (ticket.spot and ticket.part_of)
-        return self.join_titles(None if omits_type else ticket.category, ticket.slot, ticket.spot)
+        omits_type = (ticket.slot and ticket.addon_to) or (ticket.seat and ticket.part_of)
+        return self.join_titles(None if omits_type else ticket.ticket_type, ticket.slot, ticket.seat)
 
     def join_titles(self, *keys: str | UnsetType | None) -> str:
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
-    def seat_label(self, ticket: SeatOut) -> str:
+    def ticket_label(self, ticket: TicketOut) -> str:
         """Return a label for a ticket: its title, followed by the attendee's name if there is one."""
         title = self.title_of(ticket)
         return f"{title} · {ticket.attendee.name}" if ticket.attendee else title
@@ -133,5 +133,5 @@ async def read_order(visitor: Visitor) -> Order:
     booking = await visitor.api.read(DatesTogetherOut, f"{path}/dates")
     rows = await read_slot_rows(visitor, event)
     titles = ticket_type_titles(visitor, event) | slot_names(visitor, event, rows)
-    titles |= seat_labels(visitor, view.registration.seats)
+    titles |= seat_labels(visitor, view.registration.items)
     return Order(event, view, online.items, booking, titles, rows)

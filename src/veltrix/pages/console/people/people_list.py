@@ -151,8 +151,8 @@ def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
 
 
 def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
-    """Turn a ticket type filter (`category`) into an `addon` filter if it names an add-on."""
-    addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
+    """Turn a ticket type filter into an `addon` filter if it names an add-on."""
+    addon_keys = {ticket_type.key for ticket_type in event.ticket_types if ticket_type.addon_to is not None}
     return {
         "addon" if name == "category" and value in addon_keys else name: value
         for name, value in selection.items()
@@ -163,10 +163,10 @@ def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> li
     """Return the label, count and filter of the most sold tickets and donations, if there are several."""
     shortcuts = []
     for keys, title in ticket_type_filters(visitor, event).items():
-        sold = sum(row.taken for row in totals.tickets if row.category in keys.split(","))
+        sold = sum(row.taken for row in totals.tickets if row.ticket_type in keys.split(","))
         shortcuts.append((title, sold, {"status": "confirmed,held", "category": keys}))
     shortcuts.sort(key=lambda shortcut: -shortcut[1])
-    donation_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_donation}
+    donation_keys = {ticket_type.key for ticket_type in event.ticket_types if ticket_type.is_donation}
     donations = [shortcut for shortcut in shortcuts if shortcut[2]["category"] in donation_keys]
     tickets = [shortcut for shortcut in shortcuts if shortcut not in donations]
     return tickets[:_TICKETS_SHOWN] + donations[:_TICKETS_SHOWN] if len(shortcuts) > 1 else []
@@ -182,8 +182,8 @@ def shortcuts_of(
     """
     words = visitor.text["shortcuts"]
     status_labels = visitor.text["person_status"]
-    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
-    admission_totals = [total for total in totals.tickets if total.category in admission_keys]
+    admission_keys = {ticket_type.key for ticket_type in event.ticket_types if ticket_type.is_for_people}
+    admission_totals = [total for total in totals.tickets if total.ticket_type in admission_keys]
     orders_by_payment_state = totals.payments.registrations if totals.payments else {}
     uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
     ended_statuses = (*_ENDED_STATUSES, "declined") if uses_guest_list else _ENDED_STATUSES

@@ -174,10 +174,10 @@ async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int,
     tickets = [
         (
             ticket.number,
-            order.seat_label(ticket),
+            order.ticket_label(ticket),
             visitor.fmt.money(ticket.price.amount_minor, ticket.price.currency),
         )
-        for ticket in sort_with_extras(order.registration.seats)
+        for ticket in sort_with_extras(order.registration.items)
         if ticket.price.amount_minor and ticket.status not in ("cancelled", "waiting", "waitlisted")
     ]
     return tickets if len(tickets) > 1 and await visitor.console.supports_journal(order.event.id) else []
@@ -220,7 +220,7 @@ async def _confirmation(
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
     guest_emails = {
         ticket.attendee.email
-        for ticket in order.registration.seats
+        for ticket in order.registration.items
         if ticket.attendee
         and ticket.status != "cancelled"
         and fields.get("seat", "") in ("", str(ticket.number), str(ticket.part_of))

@@ -38,7 +38,7 @@ DIALOGS: Final = {
     "transfer": "pass_on.html",
     "date": "change_date.html",
     # Choose other reserved seats.
-    "spots": "change_spots.html",
+    "spots": "change_seats.html",
     # Change the visits or the expiry of a multi-visit pass.
     "card": "change_pass.html",
     # Add a ticket, add an add-on, or change a ticket's type.
@@ -131,7 +131,7 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
         return {}, {"mailed": visitor.mail_notice(mails)}
     if action == "address":
         return {"address": holder_address(order, fields.get("order", ""))}, {}
-    if action == "card" and (visit_pass := order.registration.card):
+    if action == "card" and (visit_pass := order.registration.pass_state):
         return {"visits": str(visit_pass.visits), "until": str(last_valid_day(order.event, visit_pass))}, {}
     if action == "spots":
         return await _seats_form(visitor, order, fields)
@@ -145,8 +145,8 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
 
 
 async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
-    """Prepare the seat map on which the order's tickets get other reserved seats (`spot`)."""
-    tickets_by_seat = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
+    """Prepare the seat map on which the order's tickets get other reserved seats."""
+    tickets_by_seat = {ticket.seat: ticket for ticket in order.tickets if ticket.seat}
     if not (tickets_by_seat and order.event.hall):
         raise Problem("not_found")
     hall = parse_hall(order.event.hall)
@@ -155,7 +155,7 @@ async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
         field = f"spot.{ticket.number}"
         requested = fields.get(field, "")
         map_tickets.append(
-            MapTicket(field, order.seat_label(ticket), requested if requested in hall.seats else seat)
+            MapTicket(field, order.ticket_label(ticket), requested if requested in hall.seats else seat)
         )
     # The order's own seats remain selectable.
     taken = await taken_seat_keys(visitor, order.event) - tickets_by_seat.keys()
@@ -165,35 +165,35 @@ async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
 
 
 def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, int]) -> _Form:
-    """Prepare the choice of a ticket type (`category`) and, if the type has time slots, of a slot.
+    """Prepare the choice of a ticket type and, if the type has time slots, of a slot.
 
     The action "seats" adds a ticket, "addons" adds an add-on to an existing ticket, and "move" changes an
     existing ticket. The field `seat` holds the existing ticket's number. `prices` has only the types on
     offer.
     """
     ticket = next(
-        (ticket for ticket in order.registration.seats if str(ticket.number) == fields.get("seat")), None
+        (ticket for ticket in order.registration.items if str(ticket.number) == fields.get("seat")), None
     )
     wants_addon = action == "addons" or bool(action == "move" and ticket and ticket.addon_to)
     # A ticket can change only to a type that admits the same number of people.
-    people_by_type = {ticket_type.key: ticket_type.admits for ticket_type in order.event.categories}
+    people_by_type = {ticket_type.key: ticket_type.admits for ticket_type in order.event.ticket_types}
     ticket_types = [
         ticket_type
-        for ticket_type in order.event.categories
+        for ticket_type in order.event.ticket_types
         if (ticket_type.addon_to is not None) == wants_addon
         and ticket_type.key in prices
-        and (wants_addon or not ticket or ticket_type.admits == people_by_type[ticket.category])
+        and (wants_addon or not ticket or ticket_type.admits == people_by_type[ticket.ticket_type])
         # The ticket's current type is offered only so that its time slot can be changed.
-        and not (ticket and ticket_type.key == ticket.category and not ticket.slot)
+        and not (ticket and ticket_type.key == ticket.ticket_type and not ticket.slot)
     ]
     current_slot = ticket.slot if ticket and action == "move" else UNSET
     # An exclusive slot has free places only for the order that booked it.
-    own_slots = [own.slot for own in order.registration.seats if own.status == "active" and not own.addon_to]
+    own_slots = [own.slot for own in order.registration.items if own.status == "active" and not own.addon_to]
     slots = {
         ticket_type.key: [
             (slot.key, order.titles[slot.key])
             for slot_row in order.slot_rows.values()
-            if ticket_type.key in slot_row.settings.categories
+            if ticket_type.key in slot_row.settings.ticket_types
             for slot in slot_row.slots
             if slot.free or slot.key == current_slot or (slot.key in own_slots and slot.taken < slot.capacity)
         ]
@@ -203,14 +203,14 @@ def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, in
     if own_slots and (party_slot := own_slots[0]):
         initial |= {f"slot.{key}": party_slot for key in slots}
     if ticket and current_slot:
-        initial = {"category": ticket.category} | {f"slot.{key}": current_slot for key in slots}
-    return initial, {"seat": ticket, "categories": ticket_types, "prices": prices, "slots": slots}
+        initial = {"category": ticket.ticket_type} | {f"slot.{key}": current_slot for key in slots}
+    return initial, {"ticket": ticket, "ticket_types": ticket_types, "prices": prices, "slots": slots}
 
 
 def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:
     """Prepare a dialog that records a payment or makes a refund, and suggest the amount."""
     balance = order.payment
-    currency = balance.currency if balance else order.event.categories[0].price.currency
+    currency = balance.currency if balance else order.event.ticket_types[0].price.currency
     refund_owed_minor = unsent_refund_minor(balance) if balance else 0
     if action == "give_back":
         selected = [payment for payment in order.online if payment.id == fields.get("payment")]

@@ -1,8 +1,7 @@
 """Builds the rows of the console's attendee list.
 
 The API returns orders, but the list shows people. If Ada buys tickets for herself and Ben, her order becomes
-two rows, and a search for "Ben" shows only his. In the API, an order's `seats` are its tickets (`SeatOut`),
-and a ticket's `category` is its type.
+two rows, and a search for "Ben" shows only his.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from veltrix.features.registrations.selections import has_answer
 from veltrix.formats.formatting.name_matching import matches_search
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
+from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationOut, TicketOut
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.ticket_names import TicketNames
 from veltrix.pages.console.people.answers_view import unsent_refund_minor
@@ -74,8 +73,8 @@ class PersonRows:
         erased = self._visitor.text["people"]["erased"]
         buyer = _Holder(contact.name if contact else erased, contact.email if contact else "", is_buyer=True)
         # Cancelled tickets are listed only if the order has no others.
-        tickets = [ticket for ticket in order.seats if ticket.status != "cancelled"] or order.seats
-        tickets_by_holder: dict[_Holder, list[SeatOut]] = {}
+        tickets = [ticket for ticket in order.items if ticket.status != "cancelled"] or order.items
+        tickets_by_holder: dict[_Holder, list[TicketOut]] = {}
         for ticket in tickets:
             tickets_by_holder.setdefault(_holder(ticket, buyer), []).append(ticket)
         # The API has already selected the order, so if no single person matches, all of them are shown.
@@ -110,7 +109,7 @@ class PersonRows:
             for holder, holder_tickets in shown.items()
         ]
 
-    def _is_selected(self, order: RegistrationOut, tickets: Sequence[SeatOut]) -> bool:
+    def _is_selected(self, order: RegistrationOut, tickets: Sequence[TicketOut]) -> bool:
         """Return whether one person's tickets match the filters for ticket type, check-in and answer."""
         filters = self._filters
         wanted_types = [filters[name].split(",") for name in ("category", "addon") if name in filters]
@@ -119,7 +118,7 @@ class PersonRows:
         question, _, answer = filters.get("answer", "").partition(":")
         skips_answer_check = not question or question in (order.answers or {})
         return (
-            all(any(ticket.category in keys for ticket in tickets) for keys in wanted_types)
+            all(any(ticket.ticket_type in keys for ticket in tickets) for keys in wanted_types)
             and filters.get("checked_in", checked_in) == checked_in
             and (
                 skips_answer_check
@@ -131,13 +130,13 @@ class PersonRows:
             )
         )
 
-    def _describe_tickets(self, holder_tickets: Sequence[SeatOut]) -> str:
+    def _describe_tickets(self, holder_tickets: Sequence[TicketOut]) -> str:
         parts = [self._names.summary(holder_tickets)]
-        if seat_keys := [ticket.spot for ticket in holder_tickets if ticket.spot]:
+        if seat_keys := [ticket.seat for ticket in holder_tickets if ticket.seat]:
             parts.append(reserved_seats_label(seat_keys, self._visitor.language))
         return " · ".join(parts)
 
-    def _amount(self, order: RegistrationOut, tickets: Sequence[SeatOut], *, is_whole: bool) -> str:
+    def _amount(self, order: RegistrationOut, tickets: Sequence[TicketOut], *, is_whole: bool) -> str:
         """Format the order's total if the row covers the whole order, or else the prices of the row's
         tickets.
         """
@@ -151,7 +150,7 @@ class PersonRows:
         )
 
     def _badges(
-        self, order: RegistrationOut, tickets: Sequence[SeatOut], *, with_amounts: bool
+        self, order: RegistrationOut, tickets: Sequence[TicketOut], *, with_amounts: bool
     ) -> list[Badge]:
         """Return badges for a notable status, an open balance and check-in.
 
@@ -213,7 +212,7 @@ def _money_badge(visitor: Visitor, balance: BalanceOut, words: Mapping[str, str]
     return Badge(label, "plain" if label_key == "sending" else "warn")
 
 
-def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:
+def _holder(ticket: TicketOut, buyer: _Holder) -> _Holder:
     """Return a ticket's attendee, or the buyer if it names nobody else."""
     attendee = ticket.attendee
     if not attendee or (attendee.name == buyer.name and attendee.email in (None, buyer.email)):

@@ -1,25 +1,26 @@
 """Renders the console page on which an organizer sees one order: alerts, tickets, payments and history.
 
-`Order` bundles what was read from the API. Its `registration` has the status and the tickets (`seats`), and
-its `view` has the personal data. The `visitor` is the signed-in team member, whose permissions decide which
-actions the menus offer.
+`Order` bundles what was read from the API. Its `registration` has the status and the tickets, and its `view`
+has the personal data. The `visitor` is the signed-in team member, whose permissions decide which actions the
+menus offer.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import groupby
 
 from veltrix.domain.draws.protocol import short_entry
 from veltrix.domain.facts import FactKind
+from veltrix.domain.values import replace
 from veltrix.features.invoices.operations import InvoiceList
 from veltrix.features.registrations.history import History, HistoryEntry
 from veltrix.features.registrations.imported_metadata import AMOUNT_KEY
 from veltrix.features.registrations.note_operations import NoteOut
 from veltrix.formats.texts import texts
-from veltrix.foundation.schemas.registration_responses import SeatOut
+from veltrix.foundation.schemas.registration_responses import TicketOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.pages import Visitor
@@ -40,7 +41,7 @@ from veltrix.ports.access import Scope
 
 @dataclass(frozen=True, slots=True)
 class TicketRow:
-    seat: SeatOut
+    ticket: TicketOut
     """The ticket."""
     title: str
     badge: Badge | None
@@ -60,13 +61,13 @@ class TicketLine:
 
     @property
     def people(self) -> int:
-        return 1 + sum(not row.seat.addon_to for row in self.members)
+        return 1 + sum(not row.ticket.addon_to for row in self.members)
 
     @property
     def members_differ(self) -> bool:
         """Whether collapsing the members would hide a name, an answer, an add-on or another status."""
         return any(
-            row.seat.attendee or row.answers or row.seat.addon_to or row.badge != self.first.badge
+            row.ticket.attendee or row.answers or row.ticket.addon_to or row.badge != self.first.badge
             for row in self.members
         )
 
@@ -101,11 +102,10 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         alerts=await alerts_of(visitor, order, history),
         lines=_ticket_lines(
             _ticket(visitor, order, ticket, answers[ticket.number])
-            for ticket in sort_with_extras(registration.seats)
+            for ticket in sort_with_extras(registration.items)
         ),
         answers=answers[0],  # key 0 has the order's own answers; the other keys are ticket numbers
-        # `card` is set if the order is a multi-visit pass.
-        pass_until=registration.card and last_valid_day(event, registration.card),
+        pass_until=registration.pass_state and last_valid_day(event, registration.pass_state),
         balance=order.payment and await money_view(visitor, order, order.payment),
         documents=documents_view(visitor, order, invoices),
         kept=describe_retained_invoices(visitor, invoices.items),
@@ -141,7 +141,7 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         if registration.status == "held":
             yield Action(words["confirm"], post={"action": "confirm"}, icon="check")
             yield Action(words["release"], post={"action": "release"}, icon="clock")
-        if order.event.series and not registration.card:
+        if order.event.series and not registration.pass_state:
             yield Action(words["change_date"], order.dialog("date"), icon="calendar")
         # An order that has only entered the lottery has no tickets to transfer yet.
         if registration.status != "entered":
@@ -180,7 +180,7 @@ def _ticket_lines(rows: Iterable[TicketRow]) -> list[TicketLine]:
     lines = dict[int, TicketLine]()
     addon_lists = dict[int, list[TicketRow]]()
     for row in rows:
-        ticket = row.seat
+        ticket = row.ticket
         if ticket.addon_to:
             addon_lists[ticket.addon_to].append(row)
         elif ticket.part_of and (group := lines.get(ticket.part_of)):
@@ -192,7 +192,7 @@ def _ticket_lines(rows: Iterable[TicketRow]) -> list[TicketLine]:
     return list(lines.values())
 
 
-def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAnswerPairs) -> TicketRow:
+def _ticket(visitor: Visitor, order: Order, ticket: TicketOut, answers: QuestionAnswerPairs) -> TicketRow:
     words = visitor.text["person"]
     badge = None
     if ticket.passed_on:
@@ -205,26 +205,26 @@ def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAn
     may_change = visitor.api.may(Scope.WRITE) and order.can_change and ticket.status != "cancelled"
     menu = list(_ticket_menu(visitor, order, ticket)) if may_change else []
     title = order.title_of(ticket)
-    if ticket.part_of and not ticket.spot:
+    if ticket.part_of and not ticket.seat:
         title = visitor.text["applications"]["attendee"].format(number=ticket.number)
     return TicketRow(ticket, title, badge, answers, menu)
 
 
-def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Action]:
+def _ticket_menu(visitor: Visitor, order: Order, ticket: TicketOut) -> Iterator[Action]:
     words = visitor.text["person"]
-    ticket_types = order.event.categories
+    ticket_types = order.event.ticket_types
     addon_type_count = sum(ticket_type.addon_to is not None for ticket_type in ticket_types)
     # Two types are interchangeable if both or neither are add-ons, and they admit equally many people.
     kind_by_type = {
         ticket_type.key: (ticket_type.addon_to is None, ticket_type.admits) for ticket_type in ticket_types
     }
-    # Offer a change if the ticket has a time slot, or another type is interchangeable with its own
-    # (`category`). Members of a group ticket (`part_of`) cannot be changed or cancelled individually.
+    # Offer a change if the ticket has a time slot, or another type is interchangeable with its own. Members
+    # of a group ticket (`part_of`) cannot be changed or cancelled individually.
     if not ticket.part_of and (
-        ticket.slot or list(kind_by_type.values()).count(kind_by_type[ticket.category]) > 1
+        ticket.slot or list(kind_by_type.values()).count(kind_by_type[ticket.ticket_type]) > 1
     ):
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
-    if ticket.spot:  # a reserved seat
+    if ticket.seat:  # a reserved seat
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
     if ticket.admits and addon_type_count:
         yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")
@@ -249,7 +249,7 @@ def _history_rows(
 
     for (kind, _, _), entries in groupby(history.items, occasion):
         rows = [_history_row(visitor, order, invoices, entry) for entry in entries]
-        if kind == FactKind.SEAT_CHECKED_IN and len(rows) > 1:
+        if kind == FactKind.TICKET_CHECKED_IN and len(rows) > 1:
             yield replace(rows[0], text=f"{len(rows)} × {rows[0].text}")
         else:
             yield from rows
@@ -270,8 +270,10 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
             remark=state,
         )
     parts = [_describe_entry(visitor, invoices, entry)]
-    is_addon = any(ticket.addon_to for ticket in order.registration.seats if ticket.number == entry.seat)
-    if title := order.join_titles(None if entry.slot and is_addon else entry.category, entry.slot):
+    is_addon = any(
+        ticket.addon_to for ticket in order.registration.items if ticket.number == entry.ticket_number
+    )
+    if title := order.join_titles(None if entry.slot and is_addon else entry.ticket_type, entry.slot):
         parts.append(title)
     if entry.iban:
         parts.append(f"{entry.iban} ({words['paid_from'].format(accounts=', '.join(entry.paid_from or ()))})")

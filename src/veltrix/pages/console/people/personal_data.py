@@ -49,6 +49,6 @@ async def _event_data(visitor: Visitor, export: KeptEvent) -> EventData:
     event = await visitor.api.read(EventOut, f"/v1/events/{export.event}")
     answers = {order.id: answers_of(visitor, event, order) for order in export.registrations}
     seats = seat_labels(
-        visitor, [*export.seats, *(ticket for order in export.registrations for ticket in order.seats)]
+        visitor, [*export.tickets, *(ticket for order in export.registrations for ticket in order.items)]
     )
     return EventData(export, event.time_zone, ticket_type_titles(visitor, event) | seats, answers)

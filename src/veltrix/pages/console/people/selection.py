@@ -83,10 +83,10 @@ async def filter_fields(
     """Return the filters that are relevant to this event. A value in `chosen` is always among the options."""
     text = visitor.text
     words = visitor.text["people"]
-    titles = _category_options(visitor, event)
+    titles = _ticket_type_options(visitor, event)
     extras = {
         ticket_type.key: titles[ticket_type.key]
-        for ticket_type in event.categories
+        for ticket_type in event.ticket_types
         if ticket_type.addon_to is not None
     }
     tickets = {key: title for key, title in titles.items() if key not in extras}
@@ -117,7 +117,7 @@ async def filter_fields(
 
 async def describe_selection(visitor: Visitor, event: EventOut, selection: Fields) -> str:
     """Describe the selection in the member's language."""
-    titles = _category_options(visitor, event) | dict(_answers(visitor, event))
+    titles = _ticket_type_options(visitor, event) | dict(_answers(visitor, event))
     slots = await slot_options(visitor, event, selection["slot"]) if "slot" in selection else {}
     parts = [
         _describe_value(visitor, event, slots if name == "slot" else titles, name, value)
@@ -126,7 +126,7 @@ async def describe_selection(visitor: Visitor, event: EventOut, selection: Field
     return " · ".join(parts) or str(visitor.text["shortcuts"]["everybody"])
 
 
-def _category_options(visitor: Visitor, event: EventOut) -> dict[str, str]:
+def _ticket_type_options(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """Return the ticket types, followed by their single price steps."""
     return ticket_type_filters(visitor, event) | price_step_titles(visitor, event)
 

@@ -15,7 +15,7 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     """Describe the price difference; empty unless the form names an active ticket and a different type."""
     target = event.spec.ticket_type(fields.get("category", ""))
     ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
-    if target is None or ticket is None or ticket.category == target.key:
+    if target is None or ticket is None or ticket.ticket_type == target.key:
         return ""
     before = statement_of(event, registration)
     # Newer versions of the business rules price the new ticket as the checkout does.

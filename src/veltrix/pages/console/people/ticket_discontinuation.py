@@ -46,18 +46,18 @@ class TicketDiscontinuationPages(PageGroup):
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event = await read_event(visitor)
         key = visitor.request.params["category"]
-        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.categories}
+        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.ticket_types}
         if key not in ticket_types:
             raise Problem("not_found")
         totals = await summary_of(visitor, event.id)
-        (type_totals,) = (total for total in totals.tickets if total.category == key)
+        (type_totals,) = (total for total in totals.tickets if total.ticket_type == key)
         is_extra = ticket_types[key].addon_to is not None
         titles = price_step_titles(visitor, event)
         return visitor.page(
             "end_tickets.html",
             problem,
             event=event,
-            category=key,
+            ticket_type=key,
             titles=titles,
             people=type_totals.registrations,
             others=[

@@ -60,7 +60,7 @@ async def alerts_of(visitor: Visitor, order: Order, history: History) -> list[Al
     # payment `arrangement` can be one, so other orders skip the search.
     pending = {"registrations": order.registration.id, "pending": "refund_elsewhere"}
     if (
-        any(ticket.arrangement for ticket in order.registration.seats)
+        any(ticket.arrangement for ticket in order.registration.items)
         and (await search_orders(visitor, pending, limit=1)).total
     ):
         alerts.append(_refund_elsewhere_alert(visitor, order, history))
@@ -111,7 +111,7 @@ def _refund_elsewhere_alert(visitor: Visitor, order: Order, history: History) ->
 
 
 def _has_tickets(order: RegistrationOut) -> bool:
-    return any(item.admits and item.status == "active" for item in order.seats)
+    return any(item.admits and item.status == "active" for item in order.items)
 
 
 async def _application_alert(visitor: Visitor, order: Order) -> Alert:

@@ -2,7 +2,7 @@
 
 For a weekly yoga class, for example, the organizer decides here whether people book single occurrences or the
 whole course, until when they may rebook, whether a ten-visit pass is on sale, and when to be warned about too
-few bookings. The API calls a pass a `card`.
+few bookings.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ import msgspec
 from markupsafe import Markup
 
 from veltrix.domain.events.event import Text
-from veltrix.features.series.passes.sales import CardSaleOut
+from veltrix.features.series.passes.sales import PassSaleOut
 from veltrix.features.series.schemas import SeriesOut
 from veltrix.features.series.slugs import series_path
 from veltrix.formats.formatting.number_parsing import parse_count
 from veltrix.formats.formatting.qr_codes import qr_code
-from veltrix.foundation.schemas.events import CategoryOut
+from veltrix.foundation.schemas.events import TicketTypeOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.course_prices import events_of_course, prices_for
@@ -80,7 +80,7 @@ class SeriesOptionPages(PageGroup):
         body = offer | {"price": price_of(fields, "price"), "ticket": fields.get("ticket") or None}
         with on_problem(_dialog, visitor, whole_series, "passes", fields):
             path = f"{whole_series.api_path}/cards"
-            pass_sale = await visitor.api.call(CardSaleOut, "POST", path, body, key=fields.get("key", ""))
+            pass_sale = await visitor.api.call(PassSaleOut, "POST", path, body, key=fields.get("key", ""))
         return visitor.redirect(whole_series.path, "card_offered" if pass_sale.open else "card_saved")
 
     @console_page("GET", "/series/{series}/share", "shareSeries", Scope.READ)
@@ -128,7 +128,7 @@ def options_body(fields: Fields) -> dict[str, Any]:
     return body
 
 
-async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: CardSaleOut) -> list[Setting]:
+async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: PassSaleOut) -> list[Setting]:
     """Return the summary rows of the settings that apply to all occurrences."""
     series, words, fmt = whole_series.series, visitor.text["series"], visitor.fmt
     settings = [
@@ -194,25 +194,29 @@ def _deadline(visitor: Visitor, hours: int) -> str:
     return str(words["hours_before"].format(count=hours))
 
 
-def _admission_types(whole_series: WholeSeries) -> list[CategoryOut]:
+def _admission_types(whole_series: WholeSeries) -> list[TicketTypeOut]:
     """Return the ticket types that admit people, unlike add-ons and donations."""
     return (
-        [ticket_type for ticket_type in whole_series.model.categories if ticket_type.is_for_people]
+        [ticket_type for ticket_type in whole_series.model.ticket_types if ticket_type.is_for_people]
         if whole_series.model
         else []
     )
 
 
-def _title(visitor: Visitor, ticket_type: CategoryOut) -> str:
+def _title(visitor: Visitor, ticket_type: TicketTypeOut) -> str:
     return Text(**msgspec.structs.asdict(ticket_type.title)).best(visitor.language)
 
 
-def _pass_offers(visitor: Visitor, whole_series: WholeSeries, pass_sale: CardSaleOut) -> Iterator[str]:
+def _pass_offers(visitor: Visitor, whole_series: WholeSeries, pass_sale: PassSaleOut) -> Iterator[str]:
     titles = {ticket_type.key: _title(visitor, ticket_type) for ticket_type in _admission_types(whole_series)}
     for offer in pass_sale.offers:
         price = visitor.fmt.price(offer.price.amount_minor, offer.price.currency)
         text = visitor.text["series"]["pass_offer"].format(count=offer.visits, price=price)
-        yield f"{text} ({titles[offer.ticket]})" if len(titles) > 1 and offer.ticket in titles else text
+        yield (
+            f"{text} ({titles[offer.visit_ticket_type]})"
+            if len(titles) > 1 and offer.visit_ticket_type in titles
+            else text
+        )
 
 
 def _fields_of(series: SeriesOut) -> Fields:
@@ -243,7 +247,7 @@ async def _dialog(
         raise Problem("not_found")
     series = whole_series.series
     ticket_types = _admission_types(whole_series)
-    pass_sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
+    pass_sale = await visitor.api.read(PassSaleOut, f"{whole_series.api_path}/cards")
     current_hours = () if series.changeable_until is None else (series.changeable_until,)
     hours = sorted({*_REBOOKING_HOURS, *current_hours})
     return visitor.page(

@@ -1,7 +1,7 @@
 """The console tabs that list the occurrences, attendees and money of a series, such as a weekly class.
 
 Each occurrence (in the API, a `date`) is an event with its own orders, so these tabs combine several events.
-Multi-visit passes (`cards`) are sold through one more event, which is not an occurrence.
+Multi-visit passes are sold through one more event, which is not an occurrence.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 from veltrix.domain import limits
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary, PaymentTotals
-from veltrix.features.series.passes.sales import CardSaleOut
+from veltrix.features.series.passes.sales import PassSaleOut
 from veltrix.features.series.revenue import SeriesSum, SeriesSums
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
@@ -71,7 +71,7 @@ class SeriesTabs(PageGroup):
         page = await _dates(
             visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_PAGE_ROWS, cursor
         )
-        pass_sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
+        pass_sale = await visitor.api.read(PassSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
         series, model = whole_series.series, whole_series.model
         # Passes and rebooking do not work with test payments, so the page warns (`practising`) if both are in
@@ -149,7 +149,7 @@ class SeriesTabs(PageGroup):
             SeriesDatePage, f"{whole_series.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX
         )
         computes_totals = first_page.next_cursor is None or "money" in visitor.query
-        pass_sale = await api.read(CardSaleOut, f"{whole_series.api_path}/cards")
+        pass_sale = await api.read(PassSaleOut, f"{whole_series.api_path}/cards")
         pass_summary = (
             await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary") if pass_sale.event else None
         )

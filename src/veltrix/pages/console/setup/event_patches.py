@@ -39,7 +39,7 @@ _TRANSFER_DEFAULTS: Final = {"days": 14, "ends_days": 0}
 """Default days to pay by bank transfer, and days before the event at which transfers end."""
 _UNPAID_LIMIT_DEFAULTS: Final = {
     "network_percent": limits.UNPAID_NETWORK_PERCENT,
-    "mailbox_seats": limits.UNPAID_MAILBOX_SEATS,
+    "mailbox_seats": limits.UNPAID_MAILBOX_TICKETS,
 }
 """The default limits on unpaid tickets, per IP network and per e-mail address."""
 REMINDER_PREFIX: Final = "reminder."

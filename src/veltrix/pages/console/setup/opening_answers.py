@@ -59,7 +59,7 @@ def _with_vat_rate(event: EventOut, ticket_type: dict[str, Any], rate: object) -
     if not rate:
         parts = [part | {"tax_percent": 0} for part in ticket_type["tax_parts"]]
         return ticket_type | {"tax_percent": 0, "tax_parts": parts}
-    highest = max(other.tax_percent for other in event.categories)
+    highest = max(other.tax_percent for other in event.ticket_types)
     if ticket_type["price"]["amount_minor"] and ticket_type["tax_percent"] == highest:
         return ticket_type | {"tax_percent": rate}
     return ticket_type

@@ -15,7 +15,7 @@ import msgspec
 from veltrix.domain.rules_versions import Fix
 from veltrix.features.payments.online.operations import UnsentRefunds
 from veltrix.features.registrations.summaries import EventSummary
-from veltrix.features.series.passes.sales import CardSaleOut
+from veltrix.features.series.passes.sales import PassSaleOut
 from veltrix.features.series.schemas import SeriesDateOut
 from veltrix.features.series.update_operations import LaterDates
 from veltrix.foundation.schemas.events import EventOut
@@ -85,8 +85,8 @@ class LaterDatePages(PageGroup):
             paid=paid,
             totals=totals,
             may_keep_donations=await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since),
-            # The unused visits on the series' multi-visit passes ("cards").
-            visits_left=action == "cancel" and (await api.read(CardSaleOut, f"{series.api_path}/cards")).left,
+            # The unused visits on the series' multi-visit passes.
+            visits_left=action == "cancel" and (await api.read(PassSaleOut, f"{series.api_path}/cards")).left,
         )
 
 

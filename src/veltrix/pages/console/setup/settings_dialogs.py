@@ -179,7 +179,7 @@ class DialogView:
 
     def tickets(self, row: int) -> dict[str, str]:
         questions = self._event.form.questions
-        chosen = questions[row].categories if row < len(questions) else ()
+        chosen = questions[row].ticket_types if row < len(questions) else ()
         return ticket_type_choices(self._visitor, self._event, chosen)
 
     def conditions(self, row: int) -> Options:

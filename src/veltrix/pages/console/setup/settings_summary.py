@@ -173,7 +173,7 @@ class SettingsSummary:
         rows = [SummaryRow("cards", titles or sentences.say("not_set"), f"{path}/cards", dialog=False)]
         texts = {name: getattr(presentation, name) for name in TEXT_FIELDS}
         texts["instructions"] = texts["instructions"] or next(
-            iter(presentation.category_instructions.values()), None
+            iter(presentation.ticket_type_instructions.values()), None
         )
         for name, text in texts.items():
             excerpt = shorten(sentences.translated(text), _EXCERPT_CHARS, placeholder=" …") if text else ""
@@ -228,7 +228,7 @@ class SettingsSummary:
         if not limit:
             return say("no_unpaid_limit")
         # The limit of unpaid tickets per e-mail address always allows one full order.
-        tickets_per_address = max(limit.mailbox_seats, self._event.seats_per_registration)
+        tickets_per_address = max(limit.mailbox_tickets, self._event.tickets_per_registration)
         return say("unpaid_limit", seats=tickets_per_address, percent=limit.network_percent)
 
     def _describe_retention(self) -> str:

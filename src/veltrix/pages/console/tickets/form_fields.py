@@ -53,8 +53,8 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     fields = {
         "currency": currency_of(event),
         # The most tickets per order, and per person.
-        "seats_each": str(event.seats_per_registration),
-        "seats_person": str(event.seats_per_person or ""),
+        "seats_each": str(event.tickets_per_registration),
+        "seats_person": str(event.tickets_per_person or ""),
         "one_per_email": _checkbox_value(event.one_per_email),
     }
     type_keys = [ticket_type.key for ticket_type in types]
@@ -77,14 +77,14 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     for row, discount in enumerate(event.quantity_discounts):
         row_fields = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
         row_fields |= {"all_tickets": _checkbox_value(discount.all_tickets)} | _ticket_type_checkboxes(
-            discount.categories, type_keys
+            discount.ticket_types, type_keys
         )
         fields |= {f"d{row}.{name}": text for name, text in row_fields.items()}
     # The letter is "c" for access codes, and "b" for batches of single-use codes.
     for letter, codes in codes_of(event).items():
         for row, code in enumerate(codes):
             row_fields = _code_fields(code, event, language) | _ticket_type_checkboxes(
-                code.categories, type_keys
+                code.ticket_types, type_keys
             )
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     return fields
@@ -163,7 +163,7 @@ def _own_limit_text(ticket_type: SteppedTicketType, event: EventOut) -> str:
     return (
         ""
         if own_capacity is None or own_capacity == shared_capacity
-        else str(own_capacity // ticket_type.seat_count)
+        else str(own_capacity // ticket_type.item_count)
     )
 
 
@@ -178,7 +178,7 @@ def _price_step_fields(
         fields |= {
             f"s{row}.key": step.key,
             f"s{row}.until": last_day(step.closes_at, zone),
-            f"s{row}.sold": str(capacities[pool] // ticket_type.seat_count) if pool else "",
+            f"s{row}.sold": str(capacities[pool] // ticket_type.item_count) if pool else "",
             f"s{row}.price": amount_text(step.price.amount_minor, step.price.currency, language) or "0",
             f"s{row}.title": "" if title == default_text(ticket_type.last.title) else title,
         }

@@ -22,7 +22,7 @@ import msgspec
 
 from veltrix.formats.formatting.number_parsing import ParseFailure
 from veltrix.formats.formatting.venues import ONLINE_POOL, takes_online_seat
-from veltrix.foundation.schemas.events import CategoryOut, EventOut
+from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.pages.console.common.forms import slugify, unique_key
 from veltrix.pages.console.common.text_edits import edited_text
 from veltrix.pages.console.common.ticket_types import (
@@ -100,7 +100,7 @@ class TicketTypesParser:
         self.delete_fields: dict[str, str] = {}
         """The form field that deleted a ticket type, by the key of each of its price steps."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
-        self._used_keys = {*self.pools, *(stored_step.key for stored_step in event.categories)}
+        self._used_keys = {*self.pools, *(stored_step.key for stored_step in event.ticket_types)}
         for row in form.rows("p"):  # the rows "p0.", "p1.", … are the shared pools
             self._parse_shared_capacity(row)
 
@@ -147,8 +147,8 @@ class TicketTypesParser:
                     if pool and pool not in days and self.pools[pool]["capacity"] == venue_capacity:
                         self.pools[pool]["capacity"] = seats * len(days)
         # Reassign the day pools of each step, unless its days are unchanged and no daily capacity is set.
-        stored_days = {stored_step.key: stored_step.days or None for stored_step in self._event.categories}
-        for step in self.categories:
+        stored_days = {stored_step.key: stored_step.days or None for stored_step in self._event.ticket_types}
+        for step in self.ticket_types:
             valid_days = step.get("days") or None
             is_changed = form.text("seats_day") or stored_days.get(step["key"], ()) != valid_days
             is_at_venue = isinstance(step["pools"], list) and not takes_online_seat(step["pools"])
@@ -159,7 +159,7 @@ class TicketTypesParser:
     # -- results
 
     @property
-    def categories(self) -> list[TicketTypeBody]:
+    def ticket_types(self) -> list[TicketTypeBody]:
         """The price steps of all parsed ticket types and extras, as entries of the API's `categories`."""
         return [step for steps in self._parsed_types for step in steps]
 
@@ -172,7 +172,7 @@ class TicketTypesParser:
     def has_prices(self) -> bool:
         """Whether any price step has a price or lets the buyer choose an amount."""
         return any(
-            step["price"]["amount_minor"] or step["minimum_minor"] is not None for step in self.categories
+            step["price"]["amount_minor"] or step["minimum_minor"] is not None for step in self.ticket_types
         )
 
     def price_step_keys(self, keys: Collection[str]) -> list[str]:
@@ -189,8 +189,8 @@ class TicketTypesParser:
 
     def updated_references(self, keys: list[str]) -> list[str]:
         """Return the keys without deleted price steps, and with new steps of the same ticket types."""
-        remaining = {step["key"] for step in self.categories}
-        existing = {stored_step.key for stored_step in self._event.categories}
+        remaining = {step["key"] for step in self.ticket_types}
+        existing = {stored_step.key for stored_step in self._event.ticket_types}
         return [key for key in keys if key in remaining] + [
             key for key in self.price_step_keys(keys) if key not in existing
         ]
@@ -201,8 +201,8 @@ class TicketTypesParser:
 
     def ordered_steps(self) -> list[TicketTypeBody]:
         """Return all price steps, in their original order unless any were moved, added or removed."""
-        stored_keys = [stored_step.key for stored_step in self._event.categories]
-        step_by_key = {step["key"]: step for step in self.categories}
+        stored_keys = [stored_step.key for stored_step in self._event.ticket_types]
+        step_by_key = {step["key"]: step for step in self.ticket_types}
         if step_by_key.keys() == set(stored_keys) and not self._is_reordered:
             return [step_by_key[key] for key in stored_keys]
         return [*step_by_key.values()]
@@ -249,11 +249,11 @@ class TicketTypesParser:
         """
         self._error_fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.integer(name)
-        seat_count = people_per_ticket(row.top_level_row) or 1
+        item_count = people_per_ticket(row.top_level_row) or 1
         seats_pool = self._seats_pool(row.top_level_row.text("key"))
         shared_pool = self.pools.get(row.text("area") or seats_pool)
         if isinstance(capacity, int):
-            capacity *= seat_count
+            capacity *= item_count
             is_new_quantity = name == "seats" and row.prefix.startswith("t") and row.changed(name)
             shared_seats = shared_pool and shared_pool["capacity"]
             if is_new_quantity and isinstance(shared_seats, int) and capacity >= shared_seats:
@@ -264,10 +264,10 @@ class TicketTypesParser:
                 if shared_pool is None or pool == seats_pool
                 else shared_pool["capacity"]
             )
-        type_keys = (stored_step.key for stored_step in self._event.categories if pool in stored_step.pools)
+        type_keys = (stored_step.key for stored_step in self._event.ticket_types if pool in stored_step.pools)
         sold = sum(self._sales.taken.get(key, 0) for key in type_keys)
         if isinstance(capacity, int) and capacity < sold:
-            capacity = ParseFailure("fewer_than_sold", count=sold // seat_count)
+            capacity = ParseFailure("fewer_than_sold", count=sold // item_count)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
     def _delete(self, row: Row, stored_type: SteppedTicketType | None) -> bool:
@@ -448,7 +448,7 @@ class TicketTypesParser:
         return steps
 
     def _parse_earlier_step(
-        self, row: Row, step_row: Row, stored_step: CategoryOut | None, final_step: TicketTypeBody
+        self, row: Row, step_row: Row, stored_step: TicketTypeOut | None, final_step: TicketTypeBody
     ) -> TicketTypeBody:
         """Parse an earlier price step, which ends on a date, after a quantity, or both."""
         step: TicketTypeBody = (
@@ -486,7 +486,11 @@ class TicketTypesParser:
         return step | self._end_of_sale_fields(row, step)
 
     def _limit_step(
-        self, step_row: Row, stored_step: CategoryOut | None, step: TicketTypeBody, final_step: TicketTypeBody
+        self,
+        step_row: Row,
+        stored_step: TicketTypeOut | None,
+        step: TicketTypeBody,
+        final_step: TicketTypeBody,
     ) -> None:
         """Set a price step's pools: those of the last step, plus its own if it has a quantity limit."""
         if isinstance(final_step["pools"], ParseFailure):

@@ -13,7 +13,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from itertools import groupby
 from typing import Final
 
@@ -31,6 +30,7 @@ from veltrix.domain.seats.hall import (
     parse_sections,
 )
 from veltrix.domain.seats.writing import write_hall
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.number_parsing import ParseFailure, parse_count
 from veltrix.foundation.web.problems import FieldFault, invalid_body
 from veltrix.pages.console.common.pages import Fields

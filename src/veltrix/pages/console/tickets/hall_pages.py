@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, HallError, Seat, Section, parse_hall
 from veltrix.features.imports.seating_plans import SeatingPlanOut, UnreadablePlan
-from veltrix.foundation.schemas.events import CategoryOut, EventOut
+from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.foundation.spreadsheets.cells import column_letters
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
@@ -199,7 +199,7 @@ async def _plan_page(
     visitor: Visitor, event: EventOut, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
     hall = _hall(event)
-    types_by_area = dict[str, list[CategoryOut]]()
+    types_by_area = dict[str, list[TicketTypeOut]]()
     # List each type at its final price (`last`). Skip add-ons, and deleted types, which remain stored as
     # hidden and off sale.
     for ticket_type in ticket_types(event):

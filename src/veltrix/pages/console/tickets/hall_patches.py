@@ -65,9 +65,9 @@ def _replace_area(event: EventOut, old: str, new: str) -> EventOut:
     return replace(
         event,
         pools=[replace(pool, key=new) if pool.key == old else pool for pool in event.pools],
-        categories=[
+        ticket_types=[
             replace(ticket_type, pools=[new if pool == old else pool for pool in ticket_type.pools])
-            for ticket_type in event.categories
+            for ticket_type in event.ticket_types
         ],
     )
 
@@ -75,9 +75,13 @@ def _replace_area(event: EventOut, old: str, new: str) -> EventOut:
 def hall_patch(event: EventOut, changed: EventOut) -> dict[str, Any]:
     """Return the seating changes as a JSON merge patch."""
     return {
-        name: None if value is msgspec.UNSET else msgspec.to_builtins(value)
-        for name in ("hall", "pools", "categories")
-        if (value := getattr(changed, name)) != getattr(event, name)
+        name: None if new is msgspec.UNSET else msgspec.to_builtins(new)
+        for name, old, new in (
+            ("hall", event.hall, changed.hall),
+            ("pools", event.pools, changed.pools),
+            ("categories", event.ticket_types, changed.ticket_types),
+        )
+        if new != old
     }
 
 

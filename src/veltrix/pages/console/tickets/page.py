@@ -172,8 +172,8 @@ def _fields(visitor: Visitor, event: EventOut) -> Fields:
 async def _sales(visitor: Visitor, event: EventOut) -> Sales:
     totals = (await summary_of(visitor, event.id)).tickets
     return Sales(
-        taken={total.category: total.taken for total in totals},
-        taken_or_waitlisted={total.category: total.taken + total.waiting for total in totals},
+        taken={total.ticket_type: total.taken for total in totals},
+        taken_or_waitlisted={total.ticket_type: total.taken + total.waiting for total in totals},
     )
 
 

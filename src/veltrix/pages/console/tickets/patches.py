@@ -214,7 +214,9 @@ def _discount_rows(form: Row) -> list[Row]:
 
 
 def _parse_discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
-    existing = {f"d{index}.": discount.categories for index, discount in enumerate(event.quantity_discounts)}
+    existing = {
+        f"d{index}.": discount.ticket_types for index, discount in enumerate(event.quantity_discounts)
+    }
     percent = row.text("percent").removesuffix("%").strip()
     chosen = parser.checked_types(row)
     is_changed = chosen != parser.checked_types(row, before=True)
@@ -261,41 +263,41 @@ def _unlock_public_types(
     is_event_locked = event.needs_access_code
     if not any(
         parser.is_public(step) and (is_event_locked or step["key"] in locked_keys)
-        for step in parser.categories
+        for step in parser.ticket_types
     ):
         return
-    for step in parser.categories:
+    for step in parser.ticket_types:
         step["needs_code"] = not parser.is_public(step)
     for code in (code for group in codes.values() for code in group if code["locks"]):
         code["locks"] = False
-        code["categories"] = code["categories"] or [step["key"] for step in parser.categories]
+        code["categories"] = code["categories"] or [step["key"] for step in parser.ticket_types]
 
 
 def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     """Update the ticket type keys in check-in lists, questions and time slots."""
     check_in_lists = [
         msgspec.to_builtins(check_in_list)
-        | {"categories": _updated_keys(check_in_list.categories, parser, default_text(check_in_list.title))}
+        | {"categories": _updated_keys(check_in_list.ticket_types, parser, default_text(check_in_list.title))}
         for check_in_list in event.check_in_lists
     ]
     questions = [
         msgspec.to_builtins(question)
-        | {"categories": _updated_keys(question.categories, parser, default_text(question.label))}
+        | {"categories": _updated_keys(question.ticket_types, parser, default_text(question.label))}
         for question in event.form.questions
     ]
     updates: dict[str, Any] = {
         "check_in_lists": check_in_lists,
         "programme": msgspec.to_builtins(event.programme),
     }
-    slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
-    admission_keys = {step.key for step in event.categories if step.is_for_people}
+    slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.ticket_types}
+    admission_keys = {step.key for step in event.ticket_types if step.is_for_people}
     for item, item_body in zip(event.programme, updates["programme"], strict=True):
         if item.slots:
-            keys = item.slots.categories
+            keys = item.slots.ticket_types
             if admission_keys <= set(keys):  # slots that cover all ticket types also cover new types
                 keys = keys + [
                     step["key"]
-                    for step in parser.categories
+                    for step in parser.ticket_types
                     if is_for_people(step) and step["key"] not in slot_type_keys
                 ]
             updated_keys = _updated_keys(keys, parser, default_text(item.title))
@@ -309,11 +311,11 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
 
 def _order_limit_for_group(event: EventOut, people: int) -> dict[str, int]:
     """Raise the order limit if no group ticket fits, or if the default limit allows only one."""
-    limit = event.seats_per_registration
-    if limit >= (2 * people if limit == limits.SEATS_PER_REGISTRATION else people):
+    limit = event.tickets_per_registration
+    if limit >= (2 * people if limit == limits.TICKETS_PER_REGISTRATION else people):
         return {}
     return {
-        "seats_per_registration": min(people * _GROUP_TICKETS_PER_ORDER, limits.SEATS_PER_REGISTRATION_MAX)
+        "seats_per_registration": min(people * _GROUP_TICKETS_PER_ORDER, limits.TICKETS_PER_REGISTRATION_MAX)
     }
 
 

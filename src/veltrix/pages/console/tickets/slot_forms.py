@@ -4,8 +4,8 @@ A slot is a bookable time, and a row is the slots of one programme item. For exa
 "Mathematics" at a parents' evening has twelve 10-minute slots from 17:00.
 
 Each patch edits a copy (`body`) of three lists of the event: the `programme`, which holds the rows; the
-ticket types (`categories`) with which slots are booked; and the `pools`, which are the capacities of those
-types. Pools are resized with the slots, so that only the slots limit the sale.
+ticket types with which slots are booked; and the `pools`, which are the capacities of those types. Pools are
+resized with the slots, so that only the slots limit the sale.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def row_settings(form: FormValues, times: RowTimes) -> _Body:
     settings = times.slot_fields | {"capacity": capacity}
     if not is_private(form):
         return settings
-    largest_group = min(capacity, limits.SEATS_PER_REGISTRATION_MAX)
+    largest_group = min(capacity, limits.TICKETS_PER_REGISTRATION_MAX)
     min_people = parse_bounded_count("min_people", form.text("min_people") or "1", largest_group)
     return settings | {"exclusive": True} | ({"min_people": min_people} if min_people > 1 else {})
 
@@ -96,7 +96,7 @@ def row_settings(form: FormValues, times: RowTimes) -> _Body:
 def largest_party(body: _Body) -> int:
     """Return the order limit that lets one order fill any exclusive slot; 0 if there is none."""
     largest: int = max((row["capacity"] for row in _slot_rows(body) if row.get("exclusive")), default=0)
-    return min(largest, limits.SEATS_PER_REGISTRATION_MAX)
+    return min(largest, limits.TICKETS_PER_REGISTRATION_MAX)
 
 
 def add_rows_patch(event: EventOut, form: FormValues, addon_title: str) -> _Body:
@@ -131,8 +131,10 @@ def close_slots_patch(event: EventOut, row: SlotRowOut, numbers: Collection[int]
     if event.status == "draft" and len(closed) == row.count:
         body["programme"].remove(item)
         slot_type_keys = {key for other in _slot_rows(body) for key in other["categories"]}
-        addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
-        unused_keys = (set(row.categories) & addon_keys) - slot_type_keys
+        addon_keys = {
+            ticket_type.key for ticket_type in event.ticket_types if ticket_type.addon_to is not None
+        }
+        unused_keys = (set(row.ticket_types) & addon_keys) - slot_type_keys
         body["categories"] = [
             type_body for type_body in body["categories"] if type_body["key"] not in unused_keys
         ]
@@ -146,7 +148,8 @@ def close_slots_patch(event: EventOut, row: SlotRowOut, numbers: Collection[int]
 
 
 def _editable_fields(event: EventOut) -> _Body:
-    return {name: msgspec.to_builtins(getattr(event, name)) for name in ("programme", "categories", "pools")}
+    parts = {"programme": event.programme, "categories": event.ticket_types, "pools": event.pools}
+    return {name: msgspec.to_builtins(part) for name, part in parts.items()}
 
 
 def _slot_rows(body: _Body) -> list[_Body]:
@@ -163,7 +166,7 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: FormValues, addon_titl
     An entry time belongs to the admission ticket itself. Any other slot is booked with an add-on, which is
     added to `body` if necessary.
     """
-    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
+    admission_keys = {ticket_type.key for ticket_type in event.ticket_types if ticket_type.is_for_people}
     admission_types = [type_body for type_body in body["categories"] if type_body["key"] in admission_keys]
     if form.text("kind") == AS_ENTRY_TIME:
         chosen = [
@@ -224,7 +227,7 @@ def _patch(event: EventOut, body: _Body) -> _Body:
         key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
     )
     before = _editable_fields(event)
-    if largest_party(body) > max(largest_party(before), event.seats_per_registration):
+    if largest_party(body) > max(largest_party(before), event.tickets_per_registration):
         body["seats_per_registration"] = largest_party(body)
     event_capacity = next((pool.capacity for pool in event.pools if pool.key == venue_pool(event)), 0)
     for pool in body["pools"]:

@@ -182,8 +182,8 @@ def _path(event: EventOut, row: SlotRowView | None = None) -> str:
 
 def _sale_mode(event: EventOut, row: SlotRowView) -> str:
     """Return how the row's slots are sold: as entry times, as add-ons, or as the only thing to attend."""
-    admission_types = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
-    if any(ticket_type.key in row.settings.categories for ticket_type in admission_types):
+    admission_types = [ticket_type for ticket_type in event.ticket_types if ticket_type.addon_to is None]
+    if any(ticket_type.key in row.settings.ticket_types for ticket_type in admission_types):
         return AS_ENTRY_TIME
     # A ticket with an empty list of days admits only to its booked slots.
     return SLOTS_ONLY if any(ticket_type.days == [] for ticket_type in admission_types) else AS_ADDON

@@ -57,7 +57,7 @@ class VatPages(PageGroup):
             return await _page(visitor, event, fields, invalid_body(), faults)
         patch = {"categories": ticket_types_with_vat(event, rate)} | sold_vat_choice(fields)
         is_unchanged = error_field == "percent" and patch["categories"] == list(
-            msgspec.to_builtins(event.categories)
+            msgspec.to_builtins(event.ticket_types)
         )
         if is_unchanged and fields.get("keep_sold_vat") == "":
             # Only a new rate corrects sales: the choice is preselected, and a correction mails invoices.
@@ -77,7 +77,7 @@ async def ask_about_sold(
     visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any]
 ) -> HttpResponse | None:
     """Ask whether sold tickets change too, if the patch gives their types other VAT rates."""
-    stored = {body["key"]: body for body in msgspec.to_builtins(event.categories)}
+    stored = {body["key"]: body for body in msgspec.to_builtins(event.ticket_types)}
     changed = {
         body["key"]
         for body in patch.get("categories", ())
@@ -107,7 +107,7 @@ async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) 
     if not paid_keys:
         return []
     totals = (await summary_of(visitor, event.id)).tickets
-    sold = sum(total.taken for total in totals if total.category in paid_keys)
+    sold = sum(total.taken for total in totals if total.ticket_type in paid_keys)
     words = visitor.text["questions"]["choices"]
     is_series = event.series or isinstance(visitor.api, SeriesAsEventApi)
     if is_series and event.status != "draft":  # the change may reach other dates, and passes
@@ -167,7 +167,7 @@ def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[d
     custom_rate_keys = (
         {key for ticket in types_with_other_vat(event) for key in ticket.keys} if rate else set()
     )
-    type_bodies: list[dict[str, Any]] = msgspec.to_builtins(event.categories)
+    type_bodies: list[dict[str, Any]] = msgspec.to_builtins(event.ticket_types)
     for type_body in type_bodies:
         if type_body["key"] not in custom_rate_keys:
             type_body["tax_percent"] = rate
@@ -199,7 +199,7 @@ async def _page(
         notice=notice,
         own_rates=[text_of(ticket.last.title, visitor) for ticket in types_with_other_vat(event)],
         sold_options=await _sold_options(
-            visitor, event, {kind.key for kind in event.categories if not kind.is_donation}
+            visitor, event, {kind.key for kind in event.ticket_types if not kind.is_donation}
         ),
         skipped_dates=await _skipped_dates(visitor, event),
         asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),

@@ -21,9 +21,9 @@ from veltrix.domain.seats.hall import parse_hall
 from veltrix.formats.formatting.refund_terms import discount_text
 from veltrix.formats.formatting.venues import takes_online_seat
 from veltrix.foundation.schemas.access_codes import AccessCodeOut
-from veltrix.foundation.schemas.events import CategoryOut, EventOut
+from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.foundation.schemas.payment_methods import parse_discounts
-from veltrix.pages.console.common.events import category_title
+from veltrix.pages.console.common.events import ticket_type_title
 from veltrix.pages.console.common.navigation import public_url
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.ticket_types import (
@@ -36,8 +36,8 @@ from veltrix.pages.console.common.ticket_types import (
     currency_of,
     is_over,
     key_of,
-    seat_limit,
     step_pool,
+    ticket_limit,
     ticket_types,
     types_with_other_vat,
     vat_rate,
@@ -145,7 +145,7 @@ class TicketsView:
         self.may_limit_days = (
             event.status == "draft"
             and not event.hall
-            and any(ticket_type.days for ticket_type in event.categories)
+            and any(ticket_type.days for ticket_type in event.ticket_types)
             and not any(pool.key in self.days for pool in event.pools)
         )
         self._capacities = {pool.key: pool.capacity for pool in event.pools}
@@ -155,11 +155,11 @@ class TicketsView:
         self.deleted_keys = {ticket_type.key for ticket_type in types if self._is_deleted(ticket_type)}
         self._types = [ticket_type for ticket_type in types if ticket_type.key not in self.deleted_keys]
         self.names = {
-            ticket_type.key: category_title(visitor, event, ticket_type.last) for ticket_type in types
+            ticket_type.key: ticket_type_title(visitor, event, ticket_type.last) for ticket_type in types
         }
         # Whether any ticket type or extra can cost money.
         self.costs = any(ticket_type.may_cost for ticket_type in self._types)
-        slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+        slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.ticket_types}
         # Free extras that only serve to book a time slot are left out of the page's list of extras.
         self.free_slot_extras = slot_type_keys - {
             ticket_type.key for ticket_type in types if ticket_type.may_cost
@@ -257,7 +257,7 @@ class TicketsView:
         return " · ".join(
             discount_text(
                 discount,
-                [row.title for row in self.rows["t"] if row.key in discount.categories],
+                [row.title for row in self.rows["t"] if row.key in discount.ticket_types],
                 self._fmt.language,
             )
             for discount in parse_discounts(self._event.quantity_discounts)
@@ -266,9 +266,9 @@ class TicketsView:
     @property
     def limits(self) -> str:
         event, words = self._event, self._words
-        parts = [words["per_order"].format(count=event.seats_per_registration)]
-        if event.seats_per_person:
-            parts.append(words["per_person"].format(count=event.seats_per_person))
+        parts = [words["per_order"].format(count=event.tickets_per_registration)]
+        if event.tickets_per_person:
+            parts.append(words["per_person"].format(count=event.tickets_per_person))
         return ", ".join([*parts, *([words["one_order"]] if event.one_per_email else [])])
 
     def _ticket_row(self, letter: str, ticket_type: SteppedTicketType) -> RowView:
@@ -282,8 +282,8 @@ class TicketsView:
             key=ticket_type.key,
             title=self.names[ticket_type.key],
             detail=" · ".join(self._details(ticket_type)),
-            sold=sum(self._sales.taken.get(key, 0) for key in ticket_type.keys) // ticket_type.seat_count,
-            most=seat_limit(self._event, ticket_type, self._types) // ticket_type.seat_count,
+            sold=sum(self._sales.taken.get(key, 0) for key in ticket_type.keys) // ticket_type.item_count,
+            most=ticket_limit(self._event, ticket_type, self._types) // ticket_type.item_count,
             price=self._price(final_step),
             badges=list(self._badges(ticket_type)),
             is_off_sale=is_over(final_step.closes_at, self._fmt.now_ms),
@@ -298,13 +298,14 @@ class TicketsView:
             codes = [code for codes in self._codes.values() for code in codes]
             # Warn if no code unlocks the type. A locking code that lists no types applies to all of them.
             has_code = any(
-                ticket_type.key in code.categories or (code.locks and not code.categories) for code in codes
+                ticket_type.key in code.ticket_types or (code.locks and not code.ticket_types)
+                for code in codes
             )
             yield (
                 Badge(self._words["badge_code"], "plain") if has_code else Badge(self._words["badge_no_code"])
             )
 
-    def _price(self, step: CategoryOut) -> str:
+    def _price(self, step: TicketTypeOut) -> str:
         currency = step.price.currency
         if step.minimum_minor is None:
             return self._fmt.price(step.price.amount_minor, currency)
@@ -329,7 +330,7 @@ class TicketsView:
                 end_conditions = [fmt.deadline(step.closes_at, zone)] if step.closes_at else []
                 if pool := step_pool(step, final_step):
                     end_conditions.append(
-                        words["first"].format(count=self._capacities[pool] // ticket_type.seat_count)
+                        words["first"].format(count=self._capacities[pool] // ticket_type.item_count)
                     )
                 yield f"{self._price(step)} {words['or'].join(end_conditions)}".strip()
         if final_step.opens_at and not is_over(final_step.opens_at, fmt.now_ms):
@@ -366,15 +367,15 @@ class TicketsView:
         words = self._words
         discount = code.discount
         currency = currency_of(self._event)
-        targets = self._names_of(code.categories) or words["everything"]
+        targets = self._names_of(code.ticket_types) or words["everything"]
         if discount is None:
             locked = self._locked_keys | {
                 ticket_type.key for ticket_type in self._types if ticket_type.last.hidden
             }
-            unlocked = targets if code.locks else self._names_of(locked & {*code.categories})
+            unlocked = targets if code.locks else self._names_of(locked & {*code.ticket_types})
             return str(words["unlocks"].format(what=unlocked) if unlocked else words["kind_none"])
-        has_groups = any(ticket_type.admits > 1 for ticket_type in self._event.categories)
-        if discount.skips_groups and has_groups and not code.categories:
+        has_groups = any(ticket_type.admits > 1 for ticket_type in self._event.ticket_types)
+        if discount.skips_groups and has_groups and not code.ticket_types:
             targets = words["everything_but_groups"]
         if discount.percent is not None:
             return str(words["discount"].format(what=targets, value=self._percent(discount.percent)))

@@ -73,7 +73,7 @@ def _announce_changes(
 def _announce_cancelled_slots(access: RegistrationAccess, fmt: Formatter) -> list[Announcement]:
     event, order = access.cached_event.event, access.registration
     closed = closed_slots(event.spec, order)
-    items = order.with_addons(access.seat) if access.seat else order.places(with_ended=True)
+    items = order.with_addons(access.ticket_number) if access.ticket_number else order.places(with_ended=True)
     # A ticket that has a fee, or that went to another person or date, had left its slot before.
     lost = [
         item
@@ -102,12 +102,14 @@ class HolderAnnouncements:
         changes = [change for change in event.changes if change.at_ms >= registration.decided_ms]
         announcements = _announce_cancelled_slots(access, fmt) if event.spec.programme else []
         if changes and registration.status in ACTIVE:
-            schedule = party_schedule(event.spec, registration, [access.seat] if access.seat else ())
+            schedule = party_schedule(
+                event.spec, registration, [access.ticket_number] if access.ticket_number else ()
+            )
             announcements += _announce_changes(
                 changes, event, fmt, schedule_moves(event, schedule, changes[0].version)
             )
         try:
-            messages = await self._pins.find(event, registration, access.seat)
+            messages = await self._pins.find(event, registration, access.ticket_number)
         except PortError as error:  # tickets must still open
             _log.warning("pinned_messages_not_read", event=event.id, error=str(error))
             return announcements
@@ -116,7 +118,7 @@ class HolderAnnouncements:
             draft = drafts[best_tag((fmt.language, event.spec.title.default), drafts) or next(iter(drafts))]
             link = f"{self._links.base_url}/r/{access.link}"
             if rendered := self._previews.on_page(
-                draft, event, registration, access.seat, name, link, join_url
+                draft, event, registration, access.ticket_number, name, link, join_url
             ):
                 announcements.append(Announcement(rendered[0], Markup(rendered[1])))  # noqa: S704 - rendered Markdown
         return announcements

@@ -95,9 +95,9 @@ class EventPageView(NamedTuple):
     ways_to_pay: list[PaymentOption]
     form_version: int
     questions: list[QuestionView]
-    seat_questions: list[QuestionView]
+    ticket_questions: list[QuestionView]
     """The questions that are asked for each ticket."""
-    seats_most: int
+    tickets_max: int
     """The maximum number of tickets per order."""
     strict: bool
     """Whether new orders join the waitlist as soon as anybody is waiting."""
@@ -118,7 +118,7 @@ class EventPageView(NamedTuple):
     @property
     def is_single_choice(self) -> bool:
         """Whether an order has one ticket, and no donation can join it."""
-        return self.seats_most == 1 and all(ticket.admits for ticket in self.on_sale)
+        return self.tickets_max == 1 and all(ticket.admits for ticket in self.on_sale)
 
     @property
     def orderable(self) -> list[TicketTypeView]:
@@ -139,13 +139,14 @@ class EventPageView(NamedTuple):
     @property
     def enctype(self) -> str | None:
         """The form's `enctype` attribute: multipart if a question asks for a file."""
-        has_files = any(question.kind == "file" for question in (*self.questions, *self.seat_questions))
+        has_files = any(question.kind == "file" for question in (*self.questions, *self.ticket_questions))
         return "multipart/form-data" if has_files else None
 
-    def is_for_children(self, ticket: str) -> bool:
+    def is_for_children(self, ticket_type: str) -> bool:
         """Whether this ticket type has an age limit for children, for whom the buyer answers."""
         return any(
-            question.is_for_children and question.is_asked((ticket,)) for question in self.seat_questions
+            question.is_for_children and question.is_asked((ticket_type,))
+            for question in self.ticket_questions
         )
 
     @property
@@ -153,7 +154,7 @@ class EventPageView(NamedTuple):
         """Whether the form needs a name or a required answer from every attendee, not only from the
         contact."""
         return self.names or any(
-            question.required and not question.allow_later for question in self.seat_questions
+            question.required and not question.allow_later for question in self.ticket_questions
         )
 
     @property
@@ -217,8 +218,8 @@ def event_view(
         ways_to_pay=_payment_options(spec, language, now_ms, waits=waits),
         form_version=spec.form.version,
         questions=question_views(spec.form, QuestionScope.REGISTRATION, language),
-        seat_questions=question_views(spec.form, QuestionScope.SEAT, language),
-        seats_most=_max_tickets(spec, _with_later_steps(on_sale, tickets), pools, may_wait=may_wait),
+        ticket_questions=question_views(spec.form, QuestionScope.SEAT, language),
+        tickets_max=_max_tickets(spec, _with_later_steps(on_sale, tickets), pools, may_wait=may_wait),
         strict=has_strict_waitlist(spec),
         version=event.version,
         returning=cancellation_policy_text(spec, language, now_ms),
@@ -263,7 +264,7 @@ def cancellation_policy_text(
     refund_steps = current_refund_terms(spec)
     text = texts(language, "pages")
     fmt = Formatter(language, now_ms, read_later=True)
-    has_prices = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
+    has_prices = any(ticket_type.may_cost for ticket_type in spec.ticket_types) and not spec.sells_passes
     # Buyers cannot cancel at all.
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if has_prices else ""
@@ -370,7 +371,7 @@ def _opens_ms(spec: EventSpec, now_ms: int, tickets: Sequence[TicketTypeView]) -
     event_opens_ms = _next_open_ms(spec.windows or (Window(),), now_ms)
     shown_keys = {ticket.key for ticket in tickets if ticket.offer is not TicketTypeAvailability.NEXT}
     windows = [
-        ticket_type.window or Window() for ticket_type in spec.categories if ticket_type.key in shown_keys
+        ticket_type.window or Window() for ticket_type in spec.ticket_types if ticket_type.key in shown_keys
     ]
     types_open_ms = _next_open_ms(windows or (Window(),), now_ms)
     return None if event_opens_ms is None or types_open_ms is None else max(event_opens_ms, types_open_ms)
@@ -393,9 +394,9 @@ def _max_tickets(
     spec: EventSpec, on_sale: Sequence[TicketTypeView], pools: Sequence[PoolView], *, may_wait: bool
 ) -> int:
     """Return the maximum number of tickets per order, given the event's rules and availability."""
-    upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
-    if spec.seats_per_person is not None:
-        upper_bounds.append(spec.seats_per_person)
+    upper_bounds = [spec.tickets_per_registration, limits.TICKETS_PER_REGISTRATION_MAX]
+    if spec.tickets_per_person is not None:
+        upper_bounds.append(spec.tickets_per_person)
     on_sale = [ticket_type for ticket_type in on_sale if ticket_type.admits]
     if pools and on_sale:
         waits = may_wait or any(
@@ -426,7 +427,7 @@ def terms_fingerprint(spec: EventSpec) -> str:
         "where": _hash_text(spec.venue),
         "description": _hash_text(spec.description),
     }
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         if ticket_type.hidden:
             continue  # the page source must not reveal hidden ticket types
         hashes[f".{ticket_type.key}"] = (
@@ -455,7 +456,7 @@ def describe_changes(
         for name in ("title", "when", "where", "description")
         if name in seen_terms and seen_terms[name][2] != current_terms[name][2]
     ]
-    for ticket_type in spec.categories:
+    for ticket_type in spec.ticket_types:
         old, new = seen_terms.get(f".{ticket_type.key}"), current_terms.get(f".{ticket_type.key}")
         if old is None or new is None or ticket_type.key not in chosen:
             continue

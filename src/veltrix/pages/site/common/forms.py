@@ -3,9 +3,9 @@
 A visitor first chooses quantities, such as `n.adult=2`. `apply_quantities` expands them into one group of
 fields per ticket: `s0.category=adult` and `s1.category=adult`, with the count in `seats=2`. The next page
 adds details to each group, such as the answer `s1.q.diet=vegan`. Answers about the whole order have no ticket
-prefix (`q.company`). Finally, `register_body_from_form` builds the request, whose `seats` are the tickets.
+prefix (`q.company`). Finally, `register_body_from_form` builds the request.
 
-Throughout, `values` are the form's fields by name, and `spec.categories` are the event's ticket types and
+Throughout, `values` are the form's fields by name, and `spec.ticket_types` are the event's ticket types and
 add-ons.
 """
 
@@ -23,7 +23,7 @@ from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.events.event import EventSpec, Form, Question, QuestionKind, QuestionScope, TicketType
 from veltrix.domain.events.questions import CHECKBOXES, is_asked, skipped_questions
 from veltrix.domain.money.pricing import TicketChoice, price_steps
-from veltrix.domain.orders.groups import seat_count
+from veltrix.domain.orders.groups import item_count
 from veltrix.formats.encoding.encryption import Answer
 from veltrix.formats.encoding.file_answers import file_name, shown_answers
 from veltrix.formats.formatting.date_parsing import parse_date
@@ -81,16 +81,16 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
 
     For example, with one existing adult ticket, `n.adult=1` and `n.child=2` keep ticket 0 and return [1, 2].
     """
-    addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.categories if addon.addon_to is not None}
+    addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.ticket_types if addon.addon_to is not None}
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
-    admission_keys = [ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None]
+    admission_keys = [ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None]
     admission_keys.sort(key=spec.is_donation)  # the first entry is the contact's ticket
     # One type key for each requested person. A group ticket counts once for each of its members.
     unassigned = [
-        key for key in admission_keys for _ in range(_quantity(values, key) * seat_count(spec, key))
+        key for key in admission_keys for _ in range(_quantity(values, key) * item_count(spec, key))
     ]
-    unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
+    unassigned = unassigned[: limits.TICKETS_PER_REGISTRATION_MAX]
     # The existing tickets as (index, type key). The key is "" if the quantities no longer include the type.
     tickets: list[tuple[int, str]] = []
     while (type_key := values.get(f"s{len(tickets)}.category")) is not None:
@@ -119,7 +119,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
 
 def _quantity(values: Mapping[str, str], key: str) -> int:
     match = re.match(r"\s*(\d{1,3})(?!\d)", values.get(QUANTITY_PREFIX + key, ""))
-    return min(int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX)
+    return min(int(match[1]) if match else 0, limits.TICKETS_PER_REGISTRATION_MAX)
 
 
 def assign_addons(
@@ -222,13 +222,13 @@ def register_body_from_form(
 ) -> RegisterBody:
     """The API request body for these fields. `language` is the page's, and `locale` that of mails. Raises
     `Problem` invalid_body."""
-    count = requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)
+    count = requested_ticket_count(values, limits.TICKETS_PER_REGISTRATION_MAX)
     tickets = []
     for index in range(count):
         type_key = values.get(f"s{index}.category", "")
-        addons = addons_chosen(values, index, spec.categories)
+        addons = addons_chosen(values, index, spec.ticket_types)
         ticket: dict[str, object] = {"category": type_key}
-        if seat_count(spec, type_key) > 1:
+        if item_count(spec, type_key) > 1:
             ticket["joins_group"] = True
         if addons:
             ticket["addons"] = addons
@@ -237,7 +237,7 @@ def register_body_from_form(
         # Time slots are part of the programme. A slot booked as an add-on can have questions too.
         if spec.programme:
             ticket |= slot_request(values, index, type_key, spec)
-            addons = [*addons, *(slot.row.categories[0] for slot in addon_slots(values, index, spec))]
+            addons = [*addons, *(slot.row.ticket_types[0] for slot in addon_slots(values, index, spec))]
         price = values.get(price_field(index, type_key), "").strip()
         if price:
             ticket["price_minor"] = _parse_chosen_price(price, index, spec.ticket_type(type_key), language)
@@ -290,7 +290,7 @@ def chosen_prices(
     """The price that the buyer entered for each ticket; None where it is fixed, missing or invalid."""
     currencies = {
         ticket_type.key: ticket_type.currency
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.minimum_minor is not None
     }
     prices = (
@@ -312,7 +312,7 @@ def ticket_choices(
     return [
         TicketChoice(
             key,
-            tuple(addons_chosen(values, index, (addon for addon in spec.categories if addon.adds_to(key))))
+            tuple(addons_chosen(values, index, (addon for addon in spec.ticket_types if addon.adds_to(key))))
             if not spec.is_donation(key)
             else (),
             prices[index],
@@ -408,8 +408,8 @@ def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool
     if rendered_for is None:
         return False
     type_key = values.get(f"s{index}.category", "")
-    addons = addons_chosen(values, index, spec.categories)
-    offered = {ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(type_key)}
+    addons = addons_chosen(values, index, spec.ticket_types)
+    offered = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.adds_to(type_key)}
     if not offered.issuperset(addons):
         return True
     return not set(_visible_inputs(spec, type_key, addons)) <= set(
@@ -422,10 +422,10 @@ def _visible_inputs(spec: EventSpec, type_key: str, addon_keys: Collection[str])
 
     The prefixes "=" (price) and "?" (question) only keep equal keys of different kinds apart.
     """
-    yield from (ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(type_key))
+    yield from (ticket_type.key for ticket_type in spec.ticket_types if ticket_type.adds_to(type_key))
     yield from (
         f"={ticket_type.key}"
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.key == type_key and ticket_type.minimum_minor is not None
     )
     for question in spec.form.questions:

@@ -125,7 +125,7 @@ def next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
 
 
 def _sale_changes_ms(spec: EventSpec) -> Iterator[int | None]:
-    for window in (*spec.windows, *(ticket_type.window for ticket_type in spec.categories)):
+    for window in (*spec.windows, *(ticket_type.window for ticket_type in spec.ticket_types)):
         if window is not None:
             yield from (window.opens_ms, window.closes_ms)
     if spec.draw is not None:

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Any, Final
 
@@ -27,6 +26,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.slots.schedule import addons_without_slot
+from veltrix.domain.values import replace
 from veltrix.features.answer_files.uploads import AnswerUploads
 from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.registrations.access import RegistrationAccess
@@ -268,8 +268,8 @@ class Pages:
         outcome = await self.submit_change(request, access, identity, command, content)
         # The query parameter `done` selects the confirmation message.
         confirmation = identity.route.rpartition("/")[2]
-        if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
-            confirmation += f"&seat={command.seat}"
+        if isinstance(command, Cancel | ChooseAddOn) and command.ticket_number is not None:
+            confirmation += f"&seat={command.ticket_number}"
         if isinstance(outcome, QueuedCommand):
             confirmation = "pending"
         return self.redirect(request, f"/r/{access.link}", f"&done={confirmation}")
@@ -341,7 +341,7 @@ class Pages:
         event = access.cached_event.event
         presentation = await self.presentation(event)
         languages = self.preferred_languages(request)
-        return presentation.for_holder(event, access.registration, access.seat, languages)
+        return presentation.for_holder(event, access.registration, access.ticket_number, languages)
 
     def presentation_values(
         self, request: HttpRequest, event: Event, presentation: Presentation

@@ -205,7 +205,7 @@ def _reassigned_minor(before: Registration, after: Registration, holder: Stateme
     for sign, account in ((-1, before.account), (1, after.account)):
         for funds in account.funds:
             if funds.pot is Pot.PRICE and funds.payment in payment_ids:
-                gains[funds.seat] += sign * funds.amount_minor
+                gains[funds.ticket_number] += sign * funds.amount_minor
     return (+gains).total()
 
 

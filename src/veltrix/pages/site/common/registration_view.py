@@ -96,9 +96,9 @@ class TicketIdentity(NamedTuple):
 
     attendee: str
     email: str
-    ticket: str  # the ticket code; empty unless the ticket is valid
+    ticket_code: str  # the ticket code; empty unless the ticket is valid
     qr: str  # the ticket code as a QR code in SVG
-    spot: str  # the label of the reserved seat, if any
+    seat: str  # the label of the reserved seat, if any
 
 
 class TicketView(NamedTuple):
@@ -113,7 +113,7 @@ class TicketView(NamedTuple):
     attendee: str
     email: str
     checked_in: bool
-    ticket: str  # the ticket code; empty unless the ticket is valid
+    ticket_code: str  # the ticket code; empty unless the ticket is valid
     qr: str  # the ticket code as a QR code in SVG
     may_cancel: bool
     back: RefundPreview | None  # the refund if the ticket and its add-ons are cancelled now
@@ -121,18 +121,18 @@ class TicketView(NamedTuple):
     addons: list[AddOnView]
     more: list[TicketTypeView]  # the add-ons that can still be added
     claim: str  # the link with which the attendee enters missing details
-    spot: str  # the label of the reserved seat, if any
+    seat: str  # the label of the reserved seat, if any
     group_size: int  # the number of people on a group ticket, otherwise 1
     is_donation: bool
 
     @property
-    def title_with_spot(self) -> str:
-        return f"{self.title} · {self.spot}" if self.spot else self.title
+    def title_with_seat(self) -> str:
+        return f"{self.title} · {self.seat}" if self.seat else self.title
 
     @property
     def included(self) -> str:
         """The ticket's title, followed by the titles of its valid add-ons that have no time slot."""
-        return " · ".join([self.title_with_spot, *self.addon_titles])
+        return " · ".join([self.title_with_seat, *self.addon_titles])
 
     @property
     def addon_titles(self) -> list[str]:
@@ -145,13 +145,14 @@ class TicketView(NamedTuple):
 
 
 class PermissionView(NamedTuple):
-    """A consent question and its answer. If it concerns one ticket, `seat` is that ticket's number and
-    `place` its position within the registration."""
+    """A consent question and its answer. If it concerns one ticket, `ticket_number` is that ticket's number
+    and `place` its position within the registration.
+    """
 
     question: str
     label: str
     allowed: bool
-    seat: int | None = None
+    ticket_number: int | None = None
     place: int = 0
 
 
@@ -163,7 +164,7 @@ class RegistrationPageView(NamedTuple):
     lead: str  # the sentence below the heading
     name: str
     email: str
-    seats: list[TicketView]  # the tickets
+    tickets: list[TicketView]  # the tickets
     payment: PaymentView | None
     refunds_others: bool  # whether a refund would go to a previous holder of the tickets
     pay_by: str  # the payment deadline of reserved tickets
@@ -177,7 +178,7 @@ class RegistrationPageView(NamedTuple):
     missing_answers: list[str]
     terms: str  # the cancellation policy
     back: RefundPreview | None  # the refund if all tickets are cancelled now
-    practice: bool  # whether the order was placed in test mode
+    test_mode: bool  # whether the order was placed in test mode
     waiting: list[str]  # hints for a waitlisted order
     visit: str  # until when cancelling credits the visit back to a multi-visit pass
     is_approved: bool
@@ -187,7 +188,7 @@ class RegistrationPageView(NamedTuple):
 
     @property
     def has_several_people(self) -> bool:
-        return sum(not ticket.is_donation for ticket in self.seats) > 1
+        return sum(not ticket.is_donation for ticket in self.tickets) > 1
 
 
 def can_change(registration: Registration, event: Event) -> bool:
@@ -217,7 +218,7 @@ def offers_addons(event: Event, registration: Registration) -> bool:
     return (
         event.status is EventStatus.OPEN
         and registration.status in ACTIVE
-        and any(ticket_type.addon_to is not None for ticket_type in event.spec.categories)
+        and any(ticket_type.addon_to is not None for ticket_type in event.spec.ticket_types)
     )
 
 
@@ -280,7 +281,7 @@ class RegistrationViewBuilder:
     def reader(self) -> Person | None:
         """The person viewing the page, or None if their data was erased or not entered yet."""
         data = self._personal_data
-        return data.person if self._only_ticket is None else data.seats.get(self._only_ticket)
+        return data.person if self._only_ticket is None else data.tickets.get(self._only_ticket)
 
     def cache_key(self) -> object:
         """Return the builder's part of the page cache key: its public attributes and the displayed deadline.
@@ -306,7 +307,7 @@ class RegistrationViewBuilder:
     def ticket_identity(self, index: int, ticket: Ticket, *, is_valid: bool) -> TicketIdentity:
         event = self._event
         seat_id = self._registration.seat_of(ticket)
-        code = self._signer.ticket(event.id, ticket.number, ticket.holder) if is_valid else ""
+        code = self._signer.ticket_code(event.id, ticket.number, ticket.holder) if is_valid else ""
         return TicketIdentity(
             *self._attendee(index, ticket),
             code,
@@ -333,7 +334,7 @@ class RegistrationViewBuilder:
             lead=lead,
             name=person.name if person else "",
             email=person.email if person else "",
-            seats=tickets,
+            tickets=tickets,
             payment=payment,
             refunds_others=only_ticket is None and refunds_previous_holder(self._event, registration),
             pay_by=self._payment_deadline() if is_changeable else "",
@@ -347,7 +348,7 @@ class RegistrationViewBuilder:
             missing_answers=self._missing_answers() if is_changeable else [],
             terms=self._cancellation_policy() if is_changeable else "",
             back=self._refund_preview(None),
-            practice=registration.is_test_mode,
+            test_mode=registration.is_test_mode,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
             visit=self._visit_deadline_text() if is_changeable and only_ticket is None else "",
             is_approved=is_changeable
@@ -425,7 +426,7 @@ class RegistrationViewBuilder:
         due."""
         spec = self._event.spec
         tickets = self._registration.tickets()
-        ticket_types = filter(None, (spec.ticket_type(ticket.category) for ticket in tickets))
+        ticket_types = filter(None, (spec.ticket_type(ticket.ticket_type) for ticket in tickets))
         if len({pool for ticket_type in ticket_types for pool in ticket_type.pools}) > 1:
             yield self._text["waits_rule"]
         if any(item.price_minor for item in self._registration.tickets_and_donations()):
@@ -481,7 +482,7 @@ class RegistrationViewBuilder:
         return [
             file.question.label.best(self._language)
             for file in files
-            if file.is_due and file.guest_seat == self._only_ticket
+            if file.is_due and file.guest_ticket_number == self._only_ticket
         ]
 
     def _missing_answers(self) -> list[str]:
@@ -491,7 +492,7 @@ class RegistrationViewBuilder:
             question.label.best(self._language)
             for question, number in missing_answers(self._event, self._registration, data, self._fmt.now_ms)
             if question.kind is not QuestionKind.FILE
-            and self._only_ticket == (number if number in data.seats else None)
+            and self._only_ticket == (number if number in data.tickets else None)
         ]
 
     def _permissions(self) -> Iterator[PermissionView]:
@@ -509,10 +510,10 @@ class RegistrationViewBuilder:
                 if per_ticket or only_ticket is None or key in person.answers:
                     yield PermissionView(key, label, person.answers.get(key) is True)
                 continue
-            answers_by_index = dict(enumerate(person.seat_answers))
+            answers_by_index = dict(enumerate(person.ticket_answers))
             for index, ticket in registration.indexed(registration.tickets()):
-                # A ticket with its own encrypted data (`box`) has an attendee who answers for it.
-                if ticket.box is None:
+                # A ticket with its own encrypted data has an attendee who answers for it.
+                if ticket.payload is None:
                     allowed = (answers_by_index.get(index) or {}).get(key) is True
                     position = registration.place_of(ticket.number)
                     yield PermissionView(key, label, allowed, ticket.number, position)
@@ -617,10 +618,10 @@ class RegistrationViewBuilder:
             and other.addon.ticket == ticket.number
             and not other.is_of_former_holder
         ]
-        type_order = [ticket_type.key for ticket_type in event.spec.categories]
+        type_order = [ticket_type.key for ticket_type in event.spec.ticket_types]
         addons.sort(
             key=lambda addon: (
-                type_order.index(addon.category) if addon.category in type_order else len(type_order)
+                type_order.index(addon.ticket_type) if addon.ticket_type in type_order else len(type_order)
             )
         )
         is_changeable = self._can_change and ticket.active and not self._is_locked
@@ -647,7 +648,7 @@ class RegistrationViewBuilder:
             attendee=name,
             email=email,
             checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),
-            ticket=code,
+            ticket_code=code,
             qr=qr,
             may_cancel=is_changeable and is_cancellable_alone and self._may_cancel(ticket),
             back=None if ticket.part_of else self._refund_preview(ticket),
@@ -662,7 +663,7 @@ class RegistrationViewBuilder:
             if is_changeable and ticket.admits and self._only_ticket is None
             else [],
             claim=self._claim_link(index, ticket) if is_changeable and self._only_ticket is None else "",
-            spot=seat_text,
+            seat=seat_text,
             group_size=len(group),
             is_donation=bool(ticket.donation),
         )
@@ -688,8 +689,8 @@ class RegistrationViewBuilder:
         if self._only_ticket is not None:
             return "", ""
         personal_data = self._personal_data
-        if ticket.number in personal_data.seats:
-            holder = personal_data.seats[ticket.number]
+        if ticket.number in personal_data.tickets:
+            holder = personal_data.tickets[ticket.number]
             if holder is None:
                 return "", ""
             return holder.name, "" if ticket.is_transferred else holder.email
@@ -740,12 +741,12 @@ class RegistrationViewBuilder:
         code = None if ticket.code is UNSET else find_code(spec, ticket.code)
         applied = None if code is None else AppliedCode(code, None)
         views = TicketTypeViewBuilder(spec, self._language, self._now_ms, self.pools, 0, applied).views()
-        chosen_keys = {ticket.category for ticket in addons if ticket.active}
+        chosen_keys = {ticket.ticket_type for ticket in addons if ticket.active}
         chosen_groups = {addon.group for addon in views if addon.key in chosen_keys and addon.group}
         return [
             addon
             for addon in views
-            if addon.fits(ticket.category)
+            if addon.fits(ticket.ticket_type)
             and addon.offer in ON_SALE
             and addon.key not in chosen_keys | spec.timed_ticket_types
             and addon.group not in chosen_groups

@@ -1,8 +1,8 @@
 """Converts between the fields of an order form and the time slots that the buyer chose.
 
 An event offers slots in rows. A museum may have the row "entry" with its entry times, and the row "tour" with
-the times of a guided tour, which is an add-on. Each row applies to certain ticket types (`row.categories`). A
-submitted form then has fields such as:
+the times of a guided tour, which is an add-on. Each row applies to certain ticket types (`row.ticket_types`).
+A submitted form then has fields such as:
 
 - `slot=entry/2`: the tickets enter in the second slot of the row "entry".
 - `s0.t.tour/3=tour/3`: the first ticket (`s0`) has a timed add-on (`t`), the third tour.
@@ -34,7 +34,7 @@ def entry_fields(spec: EventSpec) -> dict[str, str]:
     field_by_ticket_types: dict[frozenset[str], str] = {}
     return {
         row.key: field_by_ticket_types.setdefault(
-            frozenset(row.categories), f"slot{len(field_by_ticket_types) or ''}"
+            frozenset(row.ticket_types), f"slot{len(field_by_ticket_types) or ''}"
         )
         for row in spec.slot_rows
         if not spec.is_addon_row(row)
@@ -44,7 +44,7 @@ def entry_fields(spec: EventSpec) -> dict[str, str]:
 def entry_slot(values: Mapping[str, str], type_key: str, spec: EventSpec) -> Slot | None:
     """Return the entry slot that was chosen for a ticket type, if any."""
     chosen = (find_slot(spec, values.get(name)) for name in entry_fields(spec).values())
-    return next((slot for slot in chosen if slot and type_key in slot.row.categories), None)
+    return next((slot for slot in chosen if slot and type_key in slot.row.ticket_types), None)
 
 
 def addon_slots(values: Mapping[str, str], ticket_index: int, spec: EventSpec) -> list[Slot]:
@@ -61,12 +61,12 @@ def addon_slots(values: Mapping[str, str], ticket_index: int, spec: EventSpec) -
 def slot_request(
     values: Mapping[str, str], ticket_index: int, type_key: str, spec: EventSpec
 ) -> dict[str, Any]:
-    """Return the slot fields of a ticket's request body (`SeatIn`)."""
+    """Return the slot fields of a ticket's request body (`TicketIn`)."""
     body: dict[str, Any] = {}
     if entry := entry_slot(values, type_key, spec):
         body["slot"] = entry.key
     if slots := addon_slots(values, ticket_index, spec):
-        body["timed_addons"] = [{"category": slot.row.categories[0], "slot": slot.key} for slot in slots]
+        body["timed_addons"] = [{"category": slot.row.ticket_types[0], "slot": slot.key} for slot in slots]
     return body
 
 

@@ -1,7 +1,7 @@
 """Builds the view model for choosing time slots, in the checkout and on the order page.
 
 A slot is a bookable time within an event: a ticket's entry time, or the time of an add-on such as a tour. All
-slots of one programme item form a row, for example tours at 10:00, 11:00 and 12:00. `row.categories` holds
+slots of one programme item form a row, for example tours at 10:00, 11:00 and 12:00. `row.ticket_types` holds
 the keys of the ticket types or add-ons that book the row's slots.
 """
 
@@ -103,7 +103,9 @@ class SlotPicker:
             )
             if is_already_booked or not is_on_days_of(self._spec, type_key, first_slot):
                 continue
-            options = [self._option(slot, chosen, booked, price_by_type[row.categories[0]]) for slot in slots]
+            options = [
+                self._option(slot, chosen, booked, price_by_type[row.ticket_types[0]]) for slot in slots
+            ]
             if row.count > 1:
                 row_groups.append(self._row_group(field_prefix + row.key, options))
             else:
@@ -127,7 +129,7 @@ class SlotPicker:
     def _rows(self, type_keys: Collection[str]) -> Iterator[list[Slot]]:
         """Yield the slots on sale of each programme item that is for one of these ticket types."""
         for item in self._spec.programme:
-            is_wanted = item.slots and any(key in type_keys for key in item.slots.categories)
+            is_wanted = item.slots and any(key in type_keys for key in item.slots.ticket_types)
             slots = item_slots(self._spec, item) if is_wanted else ()
             if on_sale := [slot for slot in slots if slot.is_on_sale(self._fmt.now_ms)]:
                 yield on_sale
@@ -172,7 +174,7 @@ class SlotPicker:
         4 tickets.
         """
         return free <= limits.FEW_TICKETS_LEFT and free < max(
-            slot.capacity, self._spec.seats_per_registration
+            slot.capacity, self._spec.tickets_per_registration
         )
 
     def _format_duration(self, minutes: int) -> str:

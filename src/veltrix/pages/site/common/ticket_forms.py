@@ -14,7 +14,7 @@ from veltrix.pages.site.common.ticket_types import ON_SALE, PriceChoice, TicketT
 class TicketForm(NamedTuple):
     """One ticket's section of the order form."""
 
-    category: str
+    ticket_type: str
     """The key of the ticket type."""
     title: str
     addons: tuple[TicketTypeView, ...] = ()
@@ -41,12 +41,12 @@ class TicketForm(NamedTuple):
 
     @property
     def chosen(self) -> tuple[str, ...]:
-        return self.category, *(addon.key for addon in self.addons), *self.timed
+        return self.ticket_type, *(addon.key for addon in self.addons), *self.timed
 
     def hidden_fields(self, index: int) -> dict[str, str]:
         # The field names of the first ticket start with "s0.", those of the second with "s1.", and so on.
         fixed = (addon for addon in self.addons if addon.key not in self.offered)
-        return {f"s{index}.category": self.category} | {
+        return {f"s{index}.category": self.ticket_type} | {
             addon_field(index, addon.key, addon.group): addon.key for addon in fixed
         }
 
@@ -81,7 +81,7 @@ def ticket_form(
         offered,
         choice,
         asks=bool(choice or offered or page_view.names or is_companion)
-        or any(question.is_asked((type_key, *chosen)) for question in page_view.seat_questions),
+        or any(question.is_asked((type_key, *chosen)) for question in page_view.ticket_questions),
         later=bool(values.get(f"s{index}.later")),
         is_beyond_code=is_beyond_code,
     )

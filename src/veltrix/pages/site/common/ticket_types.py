@@ -1,6 +1,6 @@
 """Computes the price and availability of an event's ticket types and add-ons for the public pages.
 
-A ticket type (in `spec.categories`) takes a seat from each of its pools, which are shared capacities. For
+A ticket type (in `spec.ticket_types`) takes a seat from each of its pools, which are shared capacities. For
 example, "Regular" uses the pool "hall" of 500 seats, and "Early bird" uses both "hall" and its own pool of
 50. If "Regular" comes `after` "Early bird", the two are price steps: "Regular" goes on sale once the 50 are
 sold or the early sale ends.
@@ -106,9 +106,9 @@ class TicketTypeView(NamedTuple):
     def joins_waitlist(self) -> bool:
         return self.offer is TicketTypeAvailability.WAITLIST and not self.needs_approval
 
-    def fits(self, ticket: str) -> bool:
+    def fits(self, ticket_type: str) -> bool:
         """Whether it is an add-on to tickets of this type."""
-        return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
+        return self.addon_to is not None and (not self.addon_to or ticket_type in self.addon_to)
 
 
 class TicketTypeViewBuilder:
@@ -135,14 +135,14 @@ class TicketTypeViewBuilder:
         self._code = None if applied is None else applied.code
         self._locked = locked_ticket_types(spec)
         self._predecessor_keys = {
-            ticket_type.after for ticket_type in spec.categories if ticket_type.after is not None
+            ticket_type.after for ticket_type in spec.ticket_types if ticket_type.after is not None
         }
 
     def views(self) -> list[TicketTypeView]:
         """All ticket types except hidden ones that the access code does not unlock."""
         return [
             self._view(prorated(self._spec, ticket_type, self._now_ms))
-            for ticket_type in self._spec.categories
+            for ticket_type in self._spec.ticket_types
             if self._is_shown(ticket_type)
         ]
 
@@ -255,7 +255,7 @@ class TicketTypeViewBuilder:
             for earlier in (predecessor, *self._earlier_steps(ticket_type))
         ):
             return TicketTypeAvailability.NEXT
-        successors = [other for other in self._spec.categories if other.after == ticket_type.key]
+        successors = [other for other in self._spec.ticket_types if other.after == ticket_type.key]
         if availability is TicketTypeAvailability.WAITLIST and any(
             not self._is_still_sold(ticket_type, successor) for successor in successors
         ):
@@ -311,12 +311,12 @@ class TicketTypeViewBuilder:
     def _own_capacity(self, ticket_type: TicketType) -> int:
         """The smallest capacity among the pools that only this type uses; 0 if there is no such pool."""
         shared_pools = {
-            pool for other in self._spec.categories if other is not ticket_type for pool in other.pools
+            pool for other in self._spec.ticket_types if other is not ticket_type for pool in other.pools
         }
         capacities = [
             pool.capacity for pool in self._spec.pools if pool.key in {*ticket_type.pools} - shared_pools
         ]
-        return min(capacities, default=0) // ticket_type.seat_count
+        return min(capacities, default=0) // ticket_type.item_count
 
 
 def admits_text(admits: int, language: str) -> str:

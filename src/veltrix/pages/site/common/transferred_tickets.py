@@ -48,7 +48,7 @@ class TransferredTickets:
         """Return the registrations with tickets that the visitor transferred; none for a single-ticket
         link.
         """
-        if access.seat is not None:
+        if access.ticket_number is not None:
             return []
         return await self.of_order(OrderPart(access.cached_event.event, access.registration, access.order))
 

@@ -30,7 +30,7 @@ from veltrix.domain.money.pricing import (
     sells_at,
     ticket_types_across_steps,
 )
-from veltrix.domain.orders.groups import group_start_indexes, missing_seats, seat_count
+from veltrix.domain.orders.groups import group_start_indexes, item_count, missing_members
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.slots.timetable import exclusive_slot_keys
 from veltrix.features.series.occupancy import free_seats_for
@@ -73,7 +73,7 @@ _NO_LONGER_SOLD: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OV
 class TicketRow(NamedTuple):
     """A ticket type or add-on in the selection list of the event page."""
 
-    category: TicketTypeView
+    ticket_type: TicketTypeView
     note: str
     later_price: str
     """The price of the next price step, if it differs."""
@@ -136,7 +136,7 @@ def quote_form(
         # Include the add-ons that each ticket books for a time slot, such as a workshop.
         timed = zip(choices, SlotSelection(view, values, tickets, fmt).granted, strict=True)
         choices = [
-            choice._replace(addons=(*choice.addons, *(slot.row.categories[0] for slot in slots)))
+            choice._replace(addons=(*choice.addons, *(slot.row.ticket_types[0] for slot in slots)))
             for choice, slots in timed
         ]
     return quote(spec, choices, fmt.now_ms, free_by_pool(view), applied)
@@ -210,7 +210,7 @@ class Checkout:
             return False
         if "step" in self.values or "invitation" in self.values or self.values.get("redraw") == "tickets":
             return False
-        if requested_ticket_count(self.values, limits.SEATS_PER_REGISTRATION_MAX) > 1:
+        if requested_ticket_count(self.values, limits.TICKETS_PER_REGISTRATION_MAX) > 1:
             return False
         forms = {
             (
@@ -224,11 +224,11 @@ class Checkout:
     @cached_property
     def _max_items(self) -> int:
         """The limit of tickets, plus the donations in the form."""
-        indexes = range(requested_ticket_count(self.values, limits.SEATS_PER_REGISTRATION_MAX))
+        indexes = range(requested_ticket_count(self.values, limits.TICKETS_PER_REGISTRATION_MAX))
         donations = sum(
             self._spec.is_donation(self.values.get(f"s{index}.category", "")) for index in indexes
         )
-        return min(self.page.seats_most + donations, limits.SEATS_PER_REGISTRATION_MAX)
+        return min(self.page.tickets_max + donations, limits.TICKETS_PER_REGISTRATION_MAX)
 
     def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
         """Return the key of a ticket type on sale for each ticket in the form, replacing outdated price
@@ -239,7 +239,7 @@ class Checkout:
         code's ticket type. A donation is never a default.
         """
         count = requested_ticket_count(self.values, self._max_items)
-        code_type_keys = () if self._code is None else self._code.categories
+        code_type_keys = () if self._code is None else self._code.ticket_types
         keys_on_sale = sorted(
             (ticket.key for ticket in self.page.on_sale if ticket.admits),
             key=lambda key: key not in code_type_keys,
@@ -273,7 +273,7 @@ class Checkout:
                 or (chosen_keys[-1] if chosen_keys and chosen_keys[-1] in keys_on_sale else keys_on_sale[0])
             )
         # A group ticket needs one entry per person, so complete any partial group.
-        return chosen_keys + missing_seats(self._spec, chosen_keys)
+        return chosen_keys + missing_members(self._spec, chosen_keys)
 
     @property
     def obstacle(self) -> str:
@@ -284,7 +284,7 @@ class Checkout:
             "s0.category" in self.values
             and requested_ticket_count(self.values, self._max_items + 1) > self._max_items
         ):
-            return str(self._text["too_many_tickets"].format(count=self.page.seats_most))
+            return str(self._text["too_many_tickets"].format(count=self.page.tickets_max))
         if self._addons_fit:
             return self.slots.entry_fault
         requested_addons = (
@@ -305,7 +305,7 @@ class Checkout:
         """The rows of add-ons by their group."""
         sections: dict[str | None, list[TicketRow]] = {}
         for row in self.addon_rows:
-            sections.setdefault(row.category.group, []).append(row)
+            sections.setdefault(row.ticket_type.group, []).append(row)
         return sections
 
     @property
@@ -346,7 +346,7 @@ class Checkout:
 
     @cached_property
     def addon_rows(self) -> list[TicketRow]:
-        counts = Counter(addon.key for form in self.seats for addon in form.addons)
+        counts = Counter(addon.key for form in self.tickets for addon in form.addons)
         hidden = (TicketTypeAvailability.NEXT, TicketTypeAvailability.OVER)
         return [
             self._row(addon, counts[addon.key]) for addon in self.page.addons if addon.offer not in hidden
@@ -356,7 +356,7 @@ class Checkout:
         step_keys = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
         next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == step_keys[1:2]), None)
         note = ticket_type.note
-        max_quantity = self.page.seats_most if ticket_type.admits else self._spec.seats_per_registration
+        max_quantity = self.page.tickets_max if ticket_type.admits else self._spec.tickets_per_registration
         if ticket_type.offer is TicketTypeAvailability.FREE and (
             ticket_type.free > limits.FEW_TICKETS_LEFT
             or ticket_type.free > free_seats_for(self.view, ticket_type.key)  # its entry times have fewer
@@ -377,7 +377,7 @@ class Checkout:
         )
         people_per_ticket = ticket_type.admits or 1
         return TicketRow(
-            category=ticket_type,
+            ticket_type=ticket_type,
             note="" if self._spec.sells_passes else note,
             later_price=later_price,
             chosen=chosen // people_per_ticket,
@@ -388,7 +388,7 @@ class Checkout:
     def _slot_limits(self, type_key: str) -> list[int]:
         """The most people that each entry time of the ticket type takes."""
         options = (option for group in self.entry_groups for option in group.options)
-        return [option.most for option in options if type_key in option.slot.row.categories]
+        return [option.most for option in options if type_key in option.slot.row.ticket_types]
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
         """Return `TicketRow.prices` for up to `count` people.
@@ -412,13 +412,13 @@ class Checkout:
     def discounts(self) -> list[str]:
         """The quantity discounts for the tickets on sale."""
         return [
-            discount_text(discount, titles if discount.categories else (), self._fmt.language)
+            discount_text(discount, titles if discount.ticket_types else (), self._fmt.language)
             for discount in self._spec.quantity_discounts
             if (titles := self._discounted_titles(discount))
         ]
 
     def _discounted_titles(self, discount: QuantityDiscount) -> list[str]:
-        tickets = (row.category for row in self.ticket_rows if row.most and not row.category.choice)
+        tickets = (row.ticket_type for row in self.ticket_rows if row.most and not row.ticket_type.choice)
         return [
             ticket.title
             for ticket in tickets
@@ -434,12 +434,12 @@ class Checkout:
         """
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
         uses_left = None if self.applied is None else self.applied.left
-        is_shared = sum(row.category.is_code_applied for row in rows) > 1
-        if uses_left is not None and uses_left < self.page.seats_most and is_shared:
+        is_shared = sum(row.ticket_type.is_code_applied for row in rows) > 1
+        if uses_left is not None and uses_left < self.page.tickets_max and is_shared:
             return False
         if any(len(self._discounted_titles(discount)) > 1 for discount in self._spec.quantity_discounts):
             return False
-        return bool(rows and self.currency) and not any(row.category.choice for row in rows)
+        return bool(rows and self.currency) and not any(row.ticket_type.choice for row in rows)
 
     @property
     def carried(self) -> dict[str, str]:
@@ -459,14 +459,14 @@ class Checkout:
         """
         people = self._spec.without_donations(self.steps)
         is_private = not exclusive_slot_keys(self._spec).isdisjoint(self.slots.fields.values())
-        is_group = is_private or all(seat_count(self._spec, key) > 1 for key in people)
-        if is_group and not (self.page.names or self.page.seat_questions):
+        is_group = is_private or all(item_count(self._spec, key) > 1 for key in people)
+        if is_group and not (self.page.names or self.page.ticket_questions):
             return False
-        has_addons = any(line.category.addon_to is not None for line in self.quote.lines)
+        has_addons = any(line.ticket_type.addon_to is not None for line in self.quote.lines)
         return len(people) > 1 and (has_addons or "extras" in self.values)
 
     @cached_property
-    def seats(self) -> list[TicketForm]:
+    def tickets(self) -> list[TicketForm]:
         """The form section of each selected ticket."""
         # For each ticket, the index of the first ticket of its group, which carries the group's price.
         group_leaders = group_start_indexes(self._spec, self.steps)
@@ -491,34 +491,38 @@ class Checkout:
         addons = [
             addon._replace(price=form.price_of(addon))
             for addon in self.page.timed_addons
-            if addon.fits(form.category) and not form.is_donation
+            if addon.fits(form.ticket_type) and not form.is_donation
         ]
         chosen = addon_slots(self.values, index, self._spec)
         groups = []
         if self.values.get("redraw") != "total":  # the script takes only the summary from that page
             picker = SlotPicker(self.view, self._fmt)
-            groups = picker.addon_groups(f"s{index}.t.", form.category, addons, {slot.key for slot in chosen})
+            groups = picker.addon_groups(
+                f"s{index}.t.", form.ticket_type, addons, {slot.key for slot in chosen}
+            )
         return form._replace(
             offered=(*form.offered, *(addon.key for addon in addons)),
             asks=form.asks or bool(groups or chosen),
             slot_groups=groups,
-            timed=[slot.row.categories[0] for slot in chosen],
+            timed=[slot.row.ticket_types[0] for slot in chosen],
         )
 
     @property
     def drawn(self) -> dict[str, str]:
         """The hidden fields that record for which ticket types and add-ons the questions were rendered."""
-        return {f"s{index}.drawn": " ".join(form.chosen) for index, form in enumerate(self.seats)}
+        return {f"s{index}.drawn": " ".join(form.chosen) for index, form in enumerate(self.tickets)}
 
     def named_lines(self) -> Iterator[tuple[str, QuoteLine]]:
         """Yield the quote's lines with their labels, tickets before add-ons. A group is one line."""
         shown = {view.key for view in (*self.page.tickets, *self.page.addons, *self.page.timed_addons)}
         # A quote lists a ticket's add-ons in the order of their slots.
         slots = [iter(granted) for granted in self.slots.granted]
-        for line in sorted(self.quote.lines, key=lambda line: line.category.addon_to is not None):
-            key, slot_key = line.category.key, None
-            if line.category.addon_to is not None and key in self._spec.timed_ticket_types:
-                slot_key = next((slot.key for slot in slots[line.ticket] if key in slot.row.categories), None)
+        for line in sorted(self.quote.lines, key=lambda line: line.ticket_type.addon_to is not None):
+            key, slot_key = line.ticket_type.key, None
+            if line.ticket_type.addon_to is not None and key in self._spec.timed_ticket_types:
+                slot_key = next(
+                    (slot.key for slot in slots[line.ticket] if key in slot.row.ticket_types), None
+                )
             if key in shown and not line.is_included:
                 yield ticket_kind_label(self._spec, ticket_kind_key(key, slot_key), self._fmt), line
 
@@ -531,8 +535,8 @@ class Checkout:
         """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
         prices = chosen_prices(self.values, self.steps, self._spec, self._fmt.language)
         errors = {}
-        for index, (form, price) in enumerate(zip(self.seats, prices, strict=True)):
-            ticket_type = self._spec.ticket_type(form.category)
+        for index, (form, price) in enumerate(zip(self.tickets, prices, strict=True)):
+            ticket_type = self._spec.ticket_type(form.ticket_type)
             if not (
                 ticket_type
                 and form.choice
@@ -567,7 +571,7 @@ class Checkout:
 
     @property
     def includes_tax(self) -> bool:
-        return any(row.category.taxed for row in (*self.ticket_rows, *self.addon_rows))
+        return any(row.ticket_type.taxed for row in (*self.ticket_rows, *self.addon_rows))
 
     @property
     def has_payment_step(self) -> bool:
@@ -617,7 +621,7 @@ class Checkout:
         )
 
     @property
-    def seat_rules(self) -> dict[str, Any]:
+    def ticket_rules(self) -> dict[str, Any]:
         """The data from which the form's script predicts whether an order gets seats or is waitlisted.
 
         `stepPools` are the capacity pools whose selling out ends a price step.

@@ -38,7 +38,7 @@ def countdown_of(
     """
     opens_ms_by_type = {
         ticket_type.key: ticket_type.window.opens_ms
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.window is not None and ticket_type.window.opens_ms
     }
     # (opening time, title) of each ticket type whose later sale the page announces in a note.

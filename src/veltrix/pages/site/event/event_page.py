@@ -33,7 +33,7 @@ from veltrix.features.events.seat_availability import SeatAvailability
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.formats.formatting.schedules import describe_event_days
-from veltrix.foundation.schemas.events import seats_out
+from veltrix.foundation.schemas.seat_counts import seats_out
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.multipart import is_multipart
@@ -264,10 +264,10 @@ class EventPages:
         """Update the form without ordering, for example to go back or to apply an access code."""
         event = context.view.event
         redraw = values.get(RERENDER_FIELD, "")
-        copy_first_ticket(values, redraw, event.spec.categories)
+        copy_first_ticket(values, redraw, event.spec.ticket_types)
         keep_reserved_seats(values, event.spec, context.reservation)
         seat_map = None
-        if redraw == "spots" and event.spec.choose_spots:
+        if redraw == "spots" and event.spec.choose_seats:
             occupancy = await self._availability.occupancy(event)
             language = self._pages.language(request)
             seat_map = checkout_map(event.spec, occupancy, values, language, context.reservation)
@@ -398,7 +398,7 @@ class EventPages:
         obstacle = checkout.obstacle if step == _DETAILS and not (page_view.closed or code.is_new) else ""
         has_form = checkout.is_one_step and not _shows_seats_only(request)
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
-        if has_form and not any(form.asks for form in checkout.seats[1:]):
+        if has_form and not any(form.asks for form in checkout.tickets[1:]):
             is_details = False
         free_seats_cap = None if _shows_seats_only(request) else free_seats_display_cap(view.event.spec)
         countdown = None
@@ -481,7 +481,7 @@ def _with_state_of(order: FormOrder, feedback: Feedback) -> Feedback:
 
 def _ticket_types(values: dict[str, str]) -> list[str]:
     """Return the key of each requested ticket's type."""
-    count = requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)
+    count = requested_ticket_count(values, limits.TICKETS_PER_REGISTRATION_MAX)
     return [values.get(f"s{index}.category", "") for index in range(count)]
 
 
@@ -553,7 +553,8 @@ def _would_lose_reservation(
 def _has_changed_price_step(current: Quote, tickets: Sequence[str]) -> bool:
     """Return whether any ticket has moved to another price step, such as from early bird to regular."""
     return any(
-        line.category.addon_to is None and line.category.key != tickets[line.ticket] for line in current.lines
+        line.ticket_type.addon_to is None and line.ticket_type.key != tickets[line.ticket]
+        for line in current.lines
     )
 
 
@@ -583,7 +584,7 @@ def _lacks_tickets(values: dict[str, str], spec: EventSpec) -> bool:
     Without JavaScript, visitors can change the number and submit at once. New tickets that need no input are
     added here.
     """
-    count = requested_ticket_count(values, spec.seats_per_registration)
+    count = requested_ticket_count(values, spec.tickets_per_registration)
     missing = [f"s{index}.category" for index in range(1, count) if f"s{index}.category" not in values]
     first_type = values.get("s0.category")
     if not missing or first_type is None:
@@ -591,7 +592,7 @@ def _lacks_tickets(values: dict[str, str], spec: EventSpec) -> bool:
     has_required_questions = any(
         question.required and question.scope is QuestionScope.SEAT for question in spec.form.questions
     )
-    if has_required_questions or len(spec.categories) > 1:
+    if has_required_questions or len(spec.ticket_types) > 1:
         return True
     values.update(dict.fromkeys(missing, first_type))
     return False

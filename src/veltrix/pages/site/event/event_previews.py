@@ -7,7 +7,6 @@ link.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -16,6 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.validation.event import check_spec
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.submitter import RandomBytes

@@ -5,7 +5,6 @@ While the database is unavailable, the last cached version of the event is used.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import NamedTuple
 
 from starlette.requests import empty_receive
@@ -16,6 +15,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.passes import DateShortage
+from veltrix.domain.values import replace
 from veltrix.features.invoices.issuer import BuyerForm, InvoiceDetailsOperations
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
@@ -167,11 +167,11 @@ def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
     spec = replace(
         view.event.spec,
         invited_only=False,
-        seats_per_registration=invitee.tickets,
+        tickets_per_registration=invitee.tickets,
         needs_approval=False,
         draw=None,
-        categories=tuple(
-            replace(ticket_type, needs_approval=False) for ticket_type in view.event.spec.categories
+        ticket_types=tuple(
+            replace(ticket_type, needs_approval=False) for ticket_type in view.event.spec.ticket_types
         ),
     )
     return replace(view, event=replace(view.event, spec=spec))

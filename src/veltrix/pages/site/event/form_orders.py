@@ -169,7 +169,7 @@ class FormOrders:
         again.
         """
         receipt = self._links.receipt(envelope.id, queued.partition, queued.offset, envelope.fingerprint)
-        donates = isinstance(envelope.body, Register) and event.spec.are_donations(envelope.body.categories)
+        donates = isinstance(envelope.body, Register) and event.spec.are_donations(envelope.body.ticket_types)
         query = "&entry=1" if awaits_draw(event) and not donates else ""
         response = self._pages.redirect(request, f"/d/{receipt}", query)
         if isinstance(envelope.body, Register) and not donates:
@@ -191,7 +191,7 @@ class FormOrders:
         duplicate.
         """
         assert isinstance(envelope.body, Register)
-        if event.spec.are_donations(envelope.body.categories):
+        if event.spec.are_donations(envelope.body.ticket_types):
             return None
         if has_ended_unpaid(await self._reservations.browser_order(request, event.id)):
             return None

@@ -27,8 +27,8 @@ from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter
-from veltrix.foundation.schemas.events import Seats, seats_out
 from veltrix.foundation.schemas.registration_requests import RegisterBody
+from veltrix.foundation.schemas.seat_counts import Seats, seats_out
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.event_streams import (
     EventStreamResponse,
@@ -312,7 +312,7 @@ class QueuedRegistrationOperations:
         """
         event_id = request.params["event"]
         view = await self._queries.event(event_id)
-        if view is None or not would_be_waitlisted(view, [ticket.category for ticket in body.seats]):
+        if view is None or not would_be_waitlisted(view, [ticket.ticket_type for ticket in body.tickets]):
             return None
         command_id = self._submitter.command_id(
             self._submitter.request_identity(request, REGISTER_ROUTE), await self._event_cache.find(event_id)

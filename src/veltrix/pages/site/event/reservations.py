@@ -144,8 +144,11 @@ class Reservations:
         event = access.cached_event.event
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
-        # `access.seat` is set if the link covers only one ticket instead of the whole order.
-        is_own = access.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
+        # `access.ticket_number` is set if the link covers only one ticket instead of the whole order.
+        is_own = access.ticket_number is None and self._read_cookie(request, event.id) == (
+            order.id,
+            order.holder,
+        )
         if not (is_own and is_reservation(order) and event.status is EventStatus.OPEN):
             return ""
         selection = self._selection(order, event.spec, "")
@@ -218,7 +221,7 @@ class Reservations:
         if has_code(order) and not code:
             return ""
         counts = Counter(
-            QUANTITY_PREFIX + first_step(spec, ticket.category) for ticket in order.priced_units()
+            QUANTITY_PREFIX + first_step(spec, ticket.ticket_type) for ticket in order.priced_units()
         )
         codes = {"code": code} if has_code(order) else {}
         return urlencode({**counts, **codes, **slot_fields_of(order, spec), "replaces": self._token(order)})
@@ -256,7 +259,7 @@ def without_reservation(view: EventView, order: Registration) -> EventView:
     if view.waiting:
         return view
     ticket_types = (
-        view.event.spec.ticket_type(ticket.category) for ticket in order.places() if ticket.has_place
+        view.event.spec.ticket_type(ticket.ticket_type) for ticket in order.places() if ticket.has_place
     )
     reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools

@@ -32,7 +32,7 @@ def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
     hall = hall_of(spec)
     ticket_type_keys = (key for name, key in values.items() if name.endswith(".category"))
     # Until the form has a ticket, all of the event's ticket types count.
-    ticket_types = map(spec.ticket_type, ticket_type_keys) if "s0.category" in values else spec.categories
+    ticket_types = map(spec.ticket_type, ticket_type_keys) if "s0.category" in values else spec.ticket_types
     if hall is None or not any(map(hall.pool_of, ticket_types)):
         return None
     fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.seats}
@@ -43,7 +43,7 @@ def keep_reserved_seats(values: dict[str, str], spec: EventSpec, reservation: Re
     """Preselect the seats of the unpaid order being replaced, if they cover all tickets."""
     reserved = _reserved_seats(reservation)
     hall = hall_of(spec)
-    if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
+    if not (reserved and hall and spec.choose_seats) or any(name.endswith(".spot") for name in values):
         return
     preselected = {}
     for field, _, pool in _seated_tickets(spec, hall, values):
@@ -90,7 +90,7 @@ def _seated_tickets(
     spec: EventSpec, hall: Hall, values: Mapping[str, str]
 ) -> Iterator[tuple[str, TicketType, str]]:
     """Yield the form field name, ticket type and pool (price area) of each ticket that gets a seat."""
-    for index in range(requested_ticket_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
+    for index in range(requested_ticket_count(dict(values), limits.TICKETS_PER_REGISTRATION_MAX)):
         ticket_type = spec.ticket_type(values.get(f"s{index}.category", ""))
         if ticket_type and (pool := hall.pool_of(ticket_type)):
             yield f"s{index}.spot", ticket_type, pool

@@ -436,8 +436,8 @@ class SeriesPages:
         return available or unavailable
 
     async def _pass_sale_event(self, series: Series) -> EventView | None:
-        """Return the event that sells the series' passes (its id is `series.card`), if it is open."""
-        view = await self._load_event(Occurrence(0, "", series.card)) if series.card else None
+        """Return the event that sells the series' passes, if it is open."""
+        view = await self._load_event(Occurrence(0, "", series.pass_event)) if series.pass_event else None
         return view if view is not None and view.event.status is EventStatus.OPEN else None
 
     async def published(self, occurrence: Occurrence, *, fresh: bool = False) -> EventView | None:
@@ -517,7 +517,11 @@ def _describe(series: Series, upcoming: Sequence[Occurrence], language: str) -> 
 def _date_shortage(sale: EventSpec, series: Series, now_ms: int) -> DateShortage | None:
     """The shortage, if a pass bought now expires or the series ends before all visits can be used."""
     dates = [occurrence for occurrence in active_occurrences(series, now_ms) if not occurrence.left_out]
-    offers = [offer.card for offer in sale.categories if offer.card is not None and not offer.withdrawn]
+    offers = [
+        offer.pass_terms
+        for offer in sale.ticket_types
+        if offer.pass_terms is not None and not offer.withdrawn
+    ]
     for terms in sorted(offers, key=lambda terms: terms.months):
         last_day = last_valid_day(now_ms, terms.months, series.zone)
         usable = sum(date.undated or date.starts[:10] <= last_day.isoformat() for date in dates)
@@ -561,7 +565,7 @@ def _is_too_late_to_pay(spec: EventSpec, now_ms: int) -> bool:
     """Whether the time for the only payment method is over, and no public ticket can be free."""
     return not allows_booking(spec, now_ms) and all(
         ticket_type.price_minor and ticket_type.minimum_minor is None
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if ticket_type.is_for_people and not ticket_type.needs_code
     )
 
@@ -569,7 +573,7 @@ def _is_too_late_to_pay(spec: EventSpec, now_ms: int) -> bool:
 def allows_booking(spec: EventSpec, now_ms: int) -> bool:
     """Whether the tickets are free, or can still be paid in some way."""
     terms = spec.payment
-    has_price = any(ticket_type.price_minor for ticket_type in spec.categories)
+    has_price = any(ticket_type.price_minor for ticket_type in spec.ticket_types)
     return (
         not has_price
         or terms is None

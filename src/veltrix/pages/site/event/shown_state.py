@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.foundation.schemas.events import seats_out
+from veltrix.foundation.schemas.seat_counts import seats_out
 from veltrix.pages.site.common.draw_view import awaits_draw
 from veltrix.pages.site.common.page_cache import next_sale_change_ms
 from veltrix.ports.queries import EventView
@@ -22,7 +22,7 @@ def edition(event: Event, now_ms: int) -> str:
 
 def free_seats_display_cap(spec: EventSpec) -> int:
     """Return the number of free seats above which the event's page no longer changes."""
-    return max(limits.FEW_TICKETS_LEFT + 1, spec.seats_per_registration)
+    return max(limits.FEW_TICKETS_LEFT + 1, spec.tickets_per_registration)
 
 
 def shown_state(view: EventView, now_ms: int, seat_cap: int | None, *, with_seats: bool) -> str:

@@ -3,23 +3,21 @@
 For example, a buyer who adds a dinner to a ticket is first asked for a menu. The answers are validated before
 the change is submitted, and stored by a second command once the change is accepted. If the second command
 fails, the order shows the answers as missing.
-
-In commands and request bodies, a `seat` is a ticket and a `category` is a ticket type.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.commands import AddTicket, ChooseAddOn, Command, Move
 from veltrix.domain.events.event import Form, Question, QuestionScope
 from veltrix.domain.orders.registration import Ticket
 from veltrix.domain.rules.lookup import active_ticket
+from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
-from veltrix.features.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
+from veltrix.features.registrations.corrections import ChangeBody, CorrectionOperations, TicketCorrection
 from veltrix.formats.encoding.requested_files import answer_sets, is_answered
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.records.answer_files import AnswerFileStore
@@ -82,16 +80,16 @@ class AddedQuestions:
             return await pages.submit_and_redirect(request, access, addition_identity, command, content)
         # The dialog's form sends `asked`, so without it the questions have not been shown yet.
         if "asked" not in values:
-            return self._render_dialog(request, access, name, values, command.category, form)
+            return self._render_dialog(request, access, name, values, command.ticket_type, form)
         answers_identity = pages.request(access, f"{name}/change", values)
         try:
             ticket_answers = _validated_answers(access, form, values, pages.language(request))
             command_id = self._submitter.command_id(answers_identity, access.cached_event)
             await self._files.attach(
-                access.cached_event.event, command_id, ChangeBody(seats=[ticket_answers])
+                access.cached_event.event, command_id, ChangeBody(tickets=[ticket_answers])
             )
         except Problem as problem:
-            return self._render_dialog(request, access, name, values, command.category, form, problem)
+            return self._render_dialog(request, access, name, values, command.ticket_type, form, problem)
         response = await pages.submit_and_redirect(request, access, addition_identity, command, content)
         # The command's stored result has the changed order, in which an added ticket comes last.
         addition_id = self._submitter.command_id(addition_identity, access.cached_event)
@@ -100,10 +98,12 @@ class AddedQuestions:
             ticket = ticket or changed_order.tickets()[-1]
             access = await self._registrations.resolve_for_page(request)
             ticket_answers.number = ticket.number
-            body = ChangeBody(seats=[ticket_answers], form_version=form.version)
-            if ticket.box is not None:  # a guest with separate personal data; the contact answers for them
+            body = ChangeBody(tickets=[ticket_answers], form_version=form.version)
+            if (
+                ticket.payload is not None
+            ):  # a guest with separate personal data; the contact answers for them
                 # Such data is changed as if through the guest's own link, which covers only this ticket.
-                access = replace(access, holder=ticket.holder, seat=ticket.number)
+                access = replace(access, holder=ticket.holder, ticket_number=ticket.number)
                 body = ChangeBody(answers=ticket_answers.answers)
             answers_command = await self._corrections.build_command(body, access, answers_identity)
             await pages.submit_and_redirect(request, access, answers_identity, answers_command, content)
@@ -118,22 +118,22 @@ class AddedQuestions:
         order = access.registration
         form = access.cached_event.event.spec.form
         if isinstance(command, AddTicket):
-            return None, replace(form, questions=tuple(ticket_questions(form, [command.category])))
-        # `command.seat` is the number of a ticket or an add-on. An add-on's answers belong to its ticket.
-        ticket_or_addon = active_ticket(order, command.seat)
+            return None, replace(form, questions=tuple(ticket_questions(form, [command.ticket_type])))
+        # An add-on's answers belong to its ticket.
+        ticket_or_addon = active_ticket(order, command.ticket_number)
         ticket = (
             active_ticket(order, ticket_or_addon.addon.ticket)
             if ticket_or_addon and ticket_or_addon.addon
             else ticket_or_addon
         )
-        if ticket_or_addon is None or ticket is None or ticket_or_addon.category == command.category:
+        if ticket_or_addon is None or ticket is None or ticket_or_addon.ticket_type == command.ticket_type:
             return None, Form()
         (personal_data,) = await decrypt_registrations(self._vault, [order])
         answers = {number: answer_set for number, _, answer_set in answer_sets(order, personal_data)}.get(
             ticket.number, {}
         )
         questions: dict[str, Question] = {}
-        for question in ticket_questions(form, [command.category]):
+        for question in ticket_questions(form, [command.ticket_type]):
             condition = question.only_if
             # A question with an empty `asked_with` applies to all ticket types, so it was asked before,
             # unless it depends on a new question.
@@ -168,7 +168,7 @@ class AddedQuestions:
             problem,
             event=event_view(event, fmt.language, fmt.now_ms),
             link=access.link,
-            category=event.spec.ticket_type(type_key),
+            ticket_type=event.spec.ticket_type(type_key),
             action=name,
             sent={
                 field: value for field, value in values.items() if not field.startswith(_ANSWER_FIELD_PREFIX)
@@ -180,7 +180,7 @@ class AddedQuestions:
 
 def _validated_answers(
     access: RegistrationAccess, form: Form, values: Mapping[str, str], language: str
-) -> SeatChange:
+) -> TicketCorrection:
     """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
     answers = parse_form_answers(values, _ANSWER_FIELD_PREFIX, form.questions, QuestionScope.SEAT, language)
     body = convert_body({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
@@ -190,4 +190,4 @@ def _validated_answers(
         *check_limits(form, access.cached_event.event.spec.planned_start, {}, [answers]),
     ]:
         raise invalid_body(*faults)
-    return body.seats[0]
+    return body.tickets[0]

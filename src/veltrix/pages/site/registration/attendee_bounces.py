@@ -45,23 +45,23 @@ class BouncedAttendeesSection:
     async def bounced_attendees(self, _: HttpRequest, access: RegistrationAccess) -> list[BouncedAttendee]:
         """List the attendees whose ticket mail bounced.
 
-        Only tickets with their own encrypted personal data (`box`) are checked. The list is empty for a link
-        to a single ticket (`access.seat`).
+        Only tickets with their own encrypted personal data are checked. The list is empty for a link to a
+        single ticket (`access.ticket_number`).
         """
         registration = access.registration
         event = access.cached_event.event
         guest_numbers = {
-            ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None
+            ticket.number for ticket in registration.tickets() if ticket.active and ticket.payload is not None
         }
         guest_numbers -= {
             ticket.number for ticket in registration.guests(with_ended=True) if ticket.is_transferred
         }
-        if not guest_numbers or access.seat is not None or not can_change(registration, event):
+        if not guest_numbers or access.ticket_number is not None or not can_change(registration, event):
             return []
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         return [
             BouncedAttendee(number, person.name, person.email, suggest_email_correction(person.email) or "")
-            for number, person in personal_data.seats.items()
+            for number, person in personal_data.tickets.items()
             if number in guest_numbers
             and person is not None
             and await self._deliverability.delivery_problem(event.organizer, person.email)
@@ -97,7 +97,7 @@ class AttendeeBouncePages:
             ]:
                 if await self._attendee_has_address(access, number, email):  # the form was sent twice
                     return self._pages.redirect(request, f"/r/{access.link}", _DONE_QUERY)
-                raise Problem(Refusal.UNKNOWN_SEAT.value)
+                raise Problem(Refusal.UNKNOWN_TICKET.value)
             assert number is not None, "the number belongs to a bounced attendee"
             attendee_access, command = await self._corrections.build_guest_email_command(
                 access, number, email, identity
@@ -111,5 +111,5 @@ class AttendeeBouncePages:
     async def _attendee_has_address(self, access: RegistrationAccess, number: int | None, email: str) -> bool:
         """Whether this ticket's attendee already has the address."""
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
-        person = None if number is None else personal_data.seats.get(number)
+        person = None if number is None else personal_data.tickets.get(number)
         return person is not None and same_email(person.email, email)

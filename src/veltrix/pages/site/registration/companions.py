@@ -31,11 +31,11 @@ class CompanionSection:
         """Return the ticket types on sale that fit the invitation's remaining number of companions.
 
         Prices follow the rules version that is active for the event, so they match what will be charged. The
-        list is empty for a link to a single ticket (`access.seat`).
+        list is empty for a link to a single ticket (`access.ticket_number`).
         """
         registration = access.registration
         event = access.cached_event.event
-        if access.seat is not None or registration.status not in ACTIVE:
+        if access.ticket_number is not None or registration.status not in ACTIVE:
             return []
         allowance = await self._invitations.allowance(event, registration)
         if allowance is None or not registration.invitation:

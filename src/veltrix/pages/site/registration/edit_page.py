@@ -1,8 +1,9 @@
 """The page on which people edit the names and answers of a registration.
 
 The buyer's link covers the registration, with answers in the fields `q.KEY`, and its tickets, with
-`s0.q.KEY`, `s1.q.KEY` and so on. A guest's link covers only the ticket with the number `access.seat`. If that
-ticket is unclaimed, the guest claims it here by entering a name and an address.
+`s0.q.KEY`, `s1.q.KEY` and so on. A guest's link covers only the ticket with the number
+`access.ticket_number`. If that ticket is unclaimed, the guest claims it here by entering a name and an
+address.
 
 Suppose Ada changes her menu while the organizer corrects her name. The hidden field `SEEN` holds hashes of
 the values that her form showed, so saving recognizes that she left the name alone, and keeps the correction.
@@ -11,7 +12,6 @@ the values that her form showed, so saving recognizes that she left the name alo
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -19,9 +19,10 @@ import msgspec
 
 from veltrix.domain.events.event import Event, Question, QuestionScope
 from veltrix.domain.events.questions import skipped_questions
+from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
-from veltrix.features.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
+from veltrix.features.registrations.corrections import ChangeBody, CorrectionOperations, TicketCorrection
 from veltrix.formats.formatting.email_addresses import same_email
 from veltrix.foundation.commands.submitter import canonical_json
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
@@ -120,8 +121,8 @@ class EditRegistrationPages:
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
         ticket_number = parse_ticket_number(values)
         body = ChangeBody(answers=answers)
-        if ticket_number is not None and access.seat is None:
-            body = ChangeBody(seats=[SeatChange(ticket_number, answers=answers)])
+        if ticket_number is not None and access.ticket_number is None:
+            body = ChangeBody(tickets=[TicketCorrection(ticket_number, answers=answers)])
         identity = self._pages.request(access, "permissions", values)
         command = await self._corrections.build_command(body, access, identity)
         return await self._pages.submit_and_redirect(
@@ -131,22 +132,26 @@ class EditRegistrationPages:
     async def _is_claimed_by_other(self, access: RegistrationAccess, email: str) -> bool:
         """Whether the ticket being claimed with this address has been claimed by another attendee
         meanwhile."""
-        if access.seat is None:
+        if access.ticket_number is None:
             return False
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
-        attendee = personal_data.seats.get(access.seat)
+        attendee = personal_data.tickets.get(access.ticket_number)
         return attendee is not None and not same_email(email, attendee.email)
 
     async def _stored_fields(self, access: RegistrationAccess) -> dict[str, str]:
         """The stored values, as form fields. Raises `Problem` person_erased."""
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
-        person = personal_data.person if access.seat is None else personal_data.seats.get(access.seat)
+        person = (
+            personal_data.person
+            if access.ticket_number is None
+            else personal_data.tickets.get(access.ticket_number)
+        )
         form = access.cached_event.event.spec.form
         if access.is_unclaimed:
             return {"name": "", "email": ""}
         if person is None:
             raise Problem("person_erased")
-        if access.seat is not None:
+        if access.ticket_number is not None:
             return {"name": person.name, **answers_to_fields("s0.q.", person.answers, form)}
         fields = {"name": person.name, **answers_to_fields("q.", person.answers, form)}
         numbers = access.registration.item_numbers()
@@ -154,7 +159,9 @@ class EditRegistrationPages:
         for form_index, editable in enumerate(_editable_tickets(access)):
             stored_index = numbers.index(editable.number)
             attendee = person.attendees[stored_index] if stored_index < len(person.attendees) else None
-            answers = person.seat_answers[stored_index] if stored_index < len(person.seat_answers) else None
+            answers = (
+                person.ticket_answers[stored_index] if stored_index < len(person.ticket_answers) else None
+            )
             fields[f"s{form_index}.key"] = str(editable.number)
             fields[f"s{form_index}.attendee"] = attendee.name if attendee else ""
             fields |= answers_to_fields(f"s{form_index}.q.", answers or {}, form)
@@ -171,7 +178,7 @@ class EditRegistrationPages:
         event = _with_selected_choices(pages.translated(request, access.cached_event.event), values)
         language = pages.language(request)
         errors = faults_by_field(problem, language)
-        if access.seat is not None:  # errors of a single ticket lack the form's ticket prefix
+        if access.ticket_number is not None:  # errors of a single ticket lack the form's ticket prefix
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
@@ -183,11 +190,11 @@ class EditRegistrationPages:
             event=for_donors(page_view, event.spec) if access.registration.is_donation else page_view,
             facts=event_facts(event.spec, pages.formatter(request)),
             link=access.link,
-            single=access.seat,
+            single=access.ticket_number,
             claims=access.is_unclaimed,
             redraws=f"/r/{access.link}/change",
             key=pages.new_idempotency_key(),
-            seats=_editable_tickets(access),
+            tickets=_editable_tickets(access),
             values=values,
             errors=errors,
         )
@@ -196,7 +203,7 @@ class EditRegistrationPages:
 def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
     """Return the tickets that this link may edit.
 
-    An attendee whose ticket has its own encrypted personal data (`box`) edits it through a separate link.
+    An attendee whose ticket has its own encrypted personal data edits it through a separate link.
     """
     registration = access.registration
     form = access.cached_event.event.spec.form
@@ -210,7 +217,7 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
             },
         )
         for ticket in registration.tickets()
-        if (ticket.box is None if access.seat is None else ticket.number == access.seat)
+        if (ticket.payload is None if access.ticket_number is None else ticket.number == access.ticket_number)
     ]
 
 
@@ -227,7 +234,7 @@ def _changes_nothing(body: ChangeBody, stored_fields: dict[str, str]) -> bool:
     contact = body.contact
     if contact is None or contact.email is not None or contact.name != stored_fields["name"] or body.answers:
         return False
-    return all(change.attendee is msgspec.UNSET and not change.answers for change in body.seats)
+    return all(change.attendee is msgspec.UNSET and not change.answers for change in body.tickets)
 
 
 def _build_change_body(
@@ -265,7 +272,7 @@ def _build_change_body(
             if question.scope is QuestionScope.SEAT and question.key in ticket.asked
         ]
         changed = changed_answers(f"s{index}.q.", ticket_questions)
-        if access.seat is not None:
+        if access.ticket_number is not None:
             body["answers"] = changed
             continue
         change: dict[str, Any] = {"number": ticket.number, "answers": changed}
@@ -273,7 +280,7 @@ def _build_change_body(
         if name != stored_fields.get(f"s{index}.attendee", ""):
             change["attendee"] = {"name": name} if name else None
         body["seats"].append(change)
-    if access.seat is None:
+    if access.ticket_number is None:
         registration_questions = [
             question for question in spec.form.questions if question.scope is QuestionScope.REGISTRATION
         ]

@@ -112,7 +112,7 @@ class _ConfirmationToken(NamedTuple):
     email: str
     until_h: int
     """The expiry time, in hours since the epoch."""
-    seat: int = 0
+    ticket_number: int = 0
     """The number of the ticket whose attendee changes address; 0 for the order's contact."""
 
 
@@ -131,10 +131,11 @@ _sent_mail_decoder: Final = msgspec.msgpack.Decoder(_SentMail)
 
 def _change_target(token: _ConfirmationToken, registration: Registration) -> Registration | Ticket | None:
     """The registration or ticket whose address changes; None if the ticket no longer exists."""
-    if not token.seat:
+    if not token.ticket_number:
         return registration
     return next(
-        (ticket for ticket in registration.tickets_and_donations() if ticket.number == token.seat), None
+        (ticket for ticket in registration.tickets_and_donations() if ticket.number == token.ticket_number),
+        None,
     )
 
 
@@ -232,7 +233,7 @@ class EmailChangeOperations:
             query.get("sent", ""), _sent_mail_decoder, access.registration.id, _SENT_PURPOSE
         )
         if sent is None:
-            person = await self._person(access.registration, access.seat)
+            person = await self._person(access.registration, access.ticket_number)
             return await self._render_form(
                 request, access, {"email": suggest_email_correction(person.email) or ""}
             )
@@ -313,7 +314,7 @@ class EmailChangeOperations:
             Refusal.NOT_ACTIVE,
             Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.ALREADY_REGISTERED,
-            Refusal.SEATS_PER_PERSON,
+            Refusal.TICKETS_PER_PERSON,
             "upgrade_in_progress",
         ),
     )
@@ -332,9 +333,9 @@ class EmailChangeOperations:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
-        if registration.has_fixed_address and access.seat is None:
+        if registration.has_fixed_address and access.ticket_number is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        person = await self._person(registration, access.seat)
+        person = await self._person(registration, access.ticket_number)
         wait_s = self._rate_limits.take(
             self._rate_limits.address(request.scope, request.headers), registration.id
         )
@@ -348,7 +349,7 @@ class EmailChangeOperations:
         # Add an hour, because the current time is rounded down.
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
         holder_version = access.holder or registration.holder
-        token = _ConfirmationToken(registration.id, holder_version, email, until_h, access.seat or 0)
+        token = _ConfirmationToken(registration.id, holder_version, email, until_h, access.ticket_number or 0)
         language = await self._mailer.language(person.locale, event.spec, event.organizer, event.id)
         url = self._links.file(f"/a/{self._proofs.encrypt(token, _PURPOSE, _PURPOSE)}?lang={language}")
         mail = AddressConfirmationMail(
@@ -368,8 +369,8 @@ class EmailChangeOperations:
 
     def _link(self, token: _ConfirmationToken, holder_version: int) -> str:
         """The link to the registration or the single ticket, for this holder version."""
-        if token.seat:
-            return self._links.signer.ticket_link(token.registration, token.seat, holder_version)
+        if token.ticket_number:
+            return self._links.signer.ticket_link(token.registration, token.ticket_number, holder_version)
         return self._links.signer.link(token.registration, holder_version)
 
     async def _confirm(
@@ -383,7 +384,7 @@ class EmailChangeOperations:
         new_link = self._link_if_confirmed(token, registration)
         if new_link is not None:
             return new_link
-        person_before = await self._person(registration, token.seat)
+        person_before = await self._person(registration, token.ticket_number)
         if same_email(person_before.email, token.email):
             return self._link(token, token.holder)
         request_identity = RequestIdentity(
@@ -392,9 +393,9 @@ class EmailChangeOperations:
         access = RegistrationAccess(registration, cached_event, token.holder)
         body = ChangeBody(contact=ContactChange(email=token.email))
         command: Transfer | ChangeAnswers
-        if token.seat:
+        if token.ticket_number:
             access, command = await self._corrections.build_guest_email_command(
-                access, token.seat, token.email, request_identity
+                access, token.ticket_number, token.email, request_identity
             )
         else:
             command = await self._corrections.build_command(body, access, request_identity)
@@ -413,11 +414,11 @@ class EmailChangeOperations:
         await self._notify_old_address(
             cached_event.event,
             person_before,
-            for_all=await self._applies_to_booking(registration, token.seat),
+            for_all=await self._applies_to_booking(registration, token.ticket_number),
         )
         # The new link needs the holder version that follows the token's.
         new_holder_version = await following_holder(
-            self._ports.queries, registration.event, registration.id, token.seat, token.holder
+            self._ports.queries, registration.event, registration.id, token.ticket_number, token.holder
         )
         return self._link(token, new_holder_version)
 
@@ -439,7 +440,7 @@ class EmailChangeOperations:
     async def _person(self, registration: Registration, ticket_number: int | None) -> Person:
         """The contact, or the attendee of a single ticket."""
         (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
-        person = personal_data.seats.get(ticket_number) if ticket_number else personal_data.person
+        person = personal_data.tickets.get(ticket_number) if ticket_number else personal_data.person
         if person is None:
             raise Problem("person_erased")
         return person
@@ -457,7 +458,7 @@ class EmailChangeOperations:
         event = access.cached_event.event
         await pages.load_event_branding(request, event)
         language = pages.language(request)
-        person = await self._person(access.registration, access.seat)
+        person = await self._person(access.registration, access.ticket_number)
         status = None if sent is None else await self._mailer.status(sent.letter)
         return pages.render_form(
             request,
@@ -468,7 +469,7 @@ class EmailChangeOperations:
             link=access.link,
             redraws=f"/r/{access.link}/address",
             present=person.email,
-            for_all=await self._applies_to_booking(access.registration, access.seat),
+            for_all=await self._applies_to_booking(access.registration, access.ticket_number),
             sent=sent,
             under_way=status in OPEN,
             failed=status in FAILED,
@@ -493,7 +494,8 @@ class EmailChangeOperations:
             event=event_view(pages.translated(request, event), language, self._ports.clock.now_ms()),
             path=f"/a/{request.params['proof']}?lang={language}",
             email=token.email,
-            for_all=await self._applies_to_booking(registration, token.seat),
+            for_all=await self._applies_to_booking(registration, token.ticket_number),
             # Whether the order has guests who get their own mails.
-            friends=not token.seat and any(ticket.box for ticket in registration.mailed_tickets()),
+            friends=not token.ticket_number
+            and any(ticket.payload for ticket in registration.mailed_tickets()),
         )

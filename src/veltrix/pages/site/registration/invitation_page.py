@@ -108,7 +108,7 @@ class InvitationPages:
             means_no=lenient_query(request.scope).get("answer") == "no",
             has_order=bool(opened.registrations),
             may_add_companion=any(
-                order.invitation and party_size(order) < event.spec.seats_per_registration
+                order.invitation and party_size(order) < event.spec.tickets_per_registration
                 for order in opened.registrations
             ),
             cancels=0 if cancellable is None else len(cancellable.tickets()),

@@ -86,13 +86,13 @@ class InvoicePart:
         """Return the template data of the invoice dialog: the issued documents, and the form to request an
         invoice.
 
-        Return None if the link is for a single ticket (`access.seat`), the organizer has not set up
+        Return None if the link is for a single ticket (`access.ticket_number`), the organizer has not set up
         invoicing, or there is nothing to show.
         """
         registration = access.registration
         invoices = self._invoices
         language = self._pages.language(request)
-        if access.seat is not None or not (
+        if access.ticket_number is not None or not (
             registration.has_price() or registration.invoices or registration.booking
         ):
             return None

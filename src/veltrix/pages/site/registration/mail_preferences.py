@@ -202,7 +202,11 @@ class MailPreferencePages:
     async def _email_of_link(self, access: RegistrationAccess) -> str:
         """Return the contact's address, or the attendee's if the link is for one ticket (`access.seat`)."""
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
-        person = personal_data.person if access.seat is None else personal_data.seats.get(access.seat)
+        person = (
+            personal_data.person
+            if access.ticket_number is None
+            else personal_data.tickets.get(access.ticket_number)
+        )
         if person is None:
             raise Problem("person_erased")
         return person.email

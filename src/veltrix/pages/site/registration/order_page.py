@@ -1,9 +1,9 @@
 """Lays out the page on which a buyer sees their order: tickets, payment request, menu and cancellation
 options.
 
-The input is a `RegistrationPageView`, whose texts and amounts are already formatted and whose `seats` are the
-tickets. The builder decides what goes where. For example, an order that awaits a bank transfer begins with
-the request to pay; once paid, it shows a card with a QR code for each ticket.
+The input is a `RegistrationPageView`, whose texts and amounts are already formatted. The builder decides what
+goes where. For example, an order that awaits a bank transfer begins with the request to pay; once paid, it
+shows a card with a QR code for each ticket.
 
 If the buyer bought several dates of a series together (a booking), each date has its own order and page, but
 payment and cancellation may cover all dates.
@@ -54,7 +54,7 @@ class TicketCard(NamedTuple):
     `cover` is the SVG behind its header, for events without a picture.
     """
 
-    seat: TicketView
+    ticket: TicketView
     name: str
     caption: str
     cover: str
@@ -62,7 +62,7 @@ class TicketCard(NamedTuple):
     """The code's position on the page of all codes."""
     people: int
     contents: str
-    spots: str
+    seats: str
 
 
 class TicketLine(NamedTuple):
@@ -93,7 +93,7 @@ class CancellationOption(NamedTuple):
     refund: RefundPreview | None
     consequence: str
     button: str
-    seat: int | None = None
+    ticket_number: int | None = None
     """The number of the ticket or add-on to cancel; None to cancel everything."""
     path: str = "cancel"
     """The form's target, relative to the order's link."""
@@ -134,26 +134,26 @@ class OrderPage(NamedTuple):
     """The paths of the dialogs that may be opened."""
     ends_ms: int
     """The end of the event."""
-    spots: str
+    seats: str
     """The label of the order's reserved seats."""
-    spot_warnings: list[str]
-    may_choose_spots: bool
+    seat_warnings: list[str]
+    may_choose_seats: bool
 
 
 PERSONAL_FIELDS: Final = field_indexes(
     {
-        RegistrationPageView: "lead name email seats payment permissions invitation entry",
+        RegistrationPageView: "lead name email tickets payment permissions invitation entry",
         EntryView: "code place",
-        TicketView: "number attendee email ticket qr addons claim spot",
+        TicketView: "number attendee email ticket_code qr addons claim seat",
         AddOnView: "number",
-        PermissionView: "seat",
+        PermissionView: "ticket_number",
         PaymentView: "transfer",
         BankTransferView: "reference qr",
-        OrderPage: "cards lines request give_back menu spots",
-        TicketCard: "seat name spots",
+        OrderPage: "cards lines request give_back menu seats",
+        TicketCard: "ticket name seats",
         TicketLine: "title detail",
         PaymentRequest: "transfer pays_by",
-        CancellationOption: "label detail seat",
+        CancellationOption: "label detail ticket_number",
         MenuItem: "hint post",
     }
 )
@@ -185,8 +185,8 @@ class OrderPageBuilder:
         rebooking = parts["other_dates"]
         # `instead` is the replacement of an order that was rebooked.
         self._is_rebooked = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
-        # The "card" section is set if the order bought a multi-visit pass, which is not scanned at the door.
-        self._tickets = [] if parts["card"] else view.seats
+        # A pass is not scanned at the door.
+        self._tickets = [] if parts["own_pass"] else view.tickets
         self._active_tickets = [ticket for ticket in self._tickets if ticket.active]
 
     def build(self, colour: str, validity: ValidityLookup) -> OrderPage:
@@ -196,13 +196,13 @@ class OrderPageBuilder:
         menu = list(self._menu(cancellations))
         dialogs = {item.path for item in menu if item.dialog}
         order = self._access.registration
-        # `access.seat` is set if the link shows only one attendee's ticket.
-        shows_seats = self._event.spec.hall is not None and self._access.seat is None
+        # `access.ticket_number` is set if the link shows only one attendee's ticket.
+        shows_seats = self._event.spec.hall is not None and self._access.ticket_number is None
         return OrderPage(
             heading=self._heading(),
             ticket_count=self._active_dates.ticket_count
             if self._active_dates
-            else _ticket_count(self._view.seats),
+            else _ticket_count(self._view.tickets),
             cards=self._cards(colour, validity),
             lines=[] if self._is_rebooked else list(self._lines(with_active=not must_pay_first)),
             request=request,
@@ -215,17 +215,17 @@ class OrderPageBuilder:
             # The "friend" dialog is for attendees whose mail has bounced ("unreached").
             dialogs=frozenset(dialogs | {"friend"} if self._sections["unreached"] else dialogs),
             ends_ms=self._event.spec.effective_end_ms(),
-            spots=ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
+            seats=ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
             if shows_seats
             else "",
-            spot_warnings=seat_warnings(order, self._event.spec) if shows_seats else [],
-            may_choose_spots=self._event.spec.choose_spots and self._view.may_change,
+            seat_warnings=seat_warnings(order, self._event.spec) if shows_seats else [],
+            may_choose_seats=self._event.spec.choose_seats and self._view.may_change,
         )
 
     def _heading(self) -> str:
         if self._is_rebooked:
             return str(self._text["status_moved"].format(count=_ticket_count(self._tickets) or 1))
-        is_pass = self._sections["card"] and self._view.status == "confirmed"
+        is_pass = self._sections["own_pass"] and self._view.status == "confirmed"
         pass_key = "status_voucher" if self._event.spec.sells_only_vouchers else "status_pass"
         return str(self._text[pass_key]) if is_pass else self._view.status_text
 
@@ -241,7 +241,7 @@ class OrderPageBuilder:
 
     def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
         """Return the cards for the tickets that have a code to scan (`TicketView.ticket`)."""
-        tickets = [ticket for ticket in self._tickets if ticket.ticket]
+        tickets = [ticket for ticket in self._tickets if ticket.ticket_code]
         cards = []
         cover = event_cover(self._event, colour) if tickets else ""
         spec = self._event.spec
@@ -287,15 +287,15 @@ class OrderPageBuilder:
         return (
             _joined(*(title if count == 1 else f"{count} × {title}" for title, count in titles.items())),
             ticket_seats_label(self._event.spec, seats, self._fmt.language)
-            if others and first.spot
-            else first.spot,
+            if others and first.seat
+            else first.seat,
         )
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
         free_label = self._fmt.price(0, "")
         for ticket in self._tickets:
-            if not ticket.ticket and (with_active or not ticket.active) and not self._is_implied(ticket):
+            if not ticket.ticket_code and (with_active or not ticket.active) and not self._is_implied(ticket):
                 price = (
                     ticket.included_prices(free_label)
                     if self._view.status in _WITHDRAW_TEXTS and ticket.active
@@ -312,7 +312,7 @@ class OrderPageBuilder:
         """Whether the line of a group's first ticket says everything about this further member."""
         part_of = self._access.registration.item(ticket.number).part_of
         return not (ticket.attendee or ticket.addon_titles) and any(
-            first.number == part_of and first.state == ticket.state and not first.ticket
+            first.number == part_of and first.state == ticket.state and not first.ticket_code
             for first in self._tickets
         )
 
@@ -383,7 +383,7 @@ class OrderPageBuilder:
         return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
 
     def _cancellation_title(self) -> str:
-        if self._view.status in _WITHDRAW_TEXTS and self._access.seat is None:
+        if self._view.status in _WITHDRAW_TEXTS and self._access.ticket_number is None:
             return str(self._text[_WITHDRAW_TEXTS[self._view.status]])
         # `whole` means that the booking's dates can only be cancelled together.
         if (
@@ -392,8 +392,8 @@ class OrderPageBuilder:
             and (self._booking.whole or not self._view.may_cancel)
         ):
             return str(self._text["give_back_all_dates"])
-        has_no_tickets = self._sections["card"] or self._access.registration.is_donation
-        if has_no_tickets or (self._view.status == "held" and self._access.seat is None):
+        has_no_tickets = self._sections["own_pass"] or self._access.registration.is_donation
+        if has_no_tickets or (self._view.status == "held" and self._access.ticket_number is None):
             return str(self._text["cancel_order"])
         # Without active tickets, the count 2 selects the plural.
         return str(self._text["give_back_tickets"].format(count=_ticket_count(self._tickets) or 2))
@@ -435,7 +435,7 @@ class OrderPageBuilder:
                         refund=addon.back,
                         consequence="",
                         button=button,
-                        seat=addon.number,
+                        ticket_number=addon.number,
                     )
 
     def _label(self, first: TicketView) -> str:
@@ -506,7 +506,7 @@ class OrderPageBuilder:
         if numbers := [ticket.number for ticket in self._tickets if ticket.may_pass_on]:
             post = {"seat": numbers[0]} if len(numbers) == 1 else None
             yield MenuItem(text["pass_on"].format(count=len(numbers)), "offer", "arrow", post=post)
-        if any(ticket.ticket for ticket in self._tickets):
+        if any(ticket.ticket_code for ticket in self._tickets):
             yield MenuItem(text["keep_pdf"], "tickets.pdf", "download", dialog=False)
         if view.permissions:
             yield MenuItem(text["permissions"], "permissions", "shield")

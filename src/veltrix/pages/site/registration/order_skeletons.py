@@ -60,16 +60,16 @@ def _fields_except(struct_type: type, names: str) -> Callable[[Any], object]:
 # between similar orders, or `_order_shape` adds them in a normalized form.
 _order_key: Final = _fields_except(
     Registration,
-    "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin external_ref",
+    "id arrival person payload items decided_ms changed_ms hold_deadline_ms account origin external_ref",
 )
-_ticket_key: Final = _fields_except(Ticket, "number addon spot wished_spot")
+_ticket_key: Final = _fields_except(Ticket, "number addon seat wished_seat")
 _addon_key: Final = _fields_except(AddOn, "ticket arrival")
 _account_key: Final = _fields_except(Account, "order charges funds payments")
-_funds_key: Final = _fields_except(Funds, "payment seat order")
+_funds_key: Final = _fields_except(Funds, "payment ticket_number order")
 _payment_key: Final = _fields_except(ReceivedPayment, "id payer reference at_ms")
-_charge_key: Final = _fields_except(TicketCharge, "seat order")
+_charge_key: Final = _fields_except(TicketCharge, "ticket_number order")
 _origin_key: Final = _fields_except(Origin, "network mailbox")
-_person_key: Final = _fields_except(Person, "name email attendees answers seat_answers consents")
+_person_key: Final = _fields_except(Person, "name email attendees answers ticket_answers consents")
 _consent_key: Final = _fields_except(Consent, "time")
 
 
@@ -151,10 +151,10 @@ class OrderSkeletons:
         """Return the order's cache key, or None if the order cannot share a skeleton."""
         order = access.registration
         person = builder.reader  # who views the page; None if their data is erased or not entered yet
-        # `access.seat` is set for a link that shows only one ticket of the order.
-        if person is None or access.seat is not None or order.booking or order.former_holders:
+        # `access.ticket_number` is set for a link that shows only one ticket of the order.
+        if person is None or access.ticket_number is not None or order.booking or order.former_holders:
             return None
-        shapes = _order_shape(order, self._event), self._person_shape(person), builder.personal_data.seats
+        shapes = _order_shape(order, self._event), self._person_shape(person), builder.personal_data.tickets
         return cache_key_of((shapes, seat_warnings(order, self._event.spec), builder.cache_key(), inputs))
 
     def _person_shape(self, person: Person) -> object:
@@ -174,7 +174,7 @@ class OrderSkeletons:
                 attendee and (bool(attendee.name), bool(attendee.email))
                 for attendee in (person, *person.attendees)
             ],
-            [answers and mask_free_text(answers) for answers in (person.answers, *person.seat_answers)],
+            [answers and mask_free_text(answers) for answers in (person.answers, *person.ticket_answers)],
             list(map(_consent_key, person.consents)),
         )
 
@@ -190,15 +190,15 @@ class OrderSkeletons:
         person = builder.reader
         assert person is not None, "the order has a shape"
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
-        views_by_placeholder = {str(item.number): item for item in view.seats}
+        views_by_placeholder = {str(item.number): item for item in view.tickets}
         for index, item in order.indexed(order.tickets_and_donations(with_ended=True)):
             if ticket_view := views_by_placeholder.get(placeholders.known[item.number]):
                 # Only a valid ticket has a code (`ticket`).
-                identity = builder.ticket_identity(index, item, is_valid=bool(ticket_view.ticket))
+                identity = builder.ticket_identity(index, item, is_valid=bool(ticket_view.ticket_code))
                 _ticket_placeholders(index, identity, placeholders)
-        if model.page.spots:  # the label of the reserved seats
+        if model.page.seats:  # the label of the reserved seats
             placeholders.name(
-                "spots", ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._language)
+                "seats", ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._language)
             )
         if view.payment and view.payment.transfer:
             statement = holder_statement([(self._event, order)])
@@ -221,13 +221,13 @@ def _with_placeholders(
         payment = payment._replace(transfer=_transfer_with_placeholders(payment.transfer, placeholders))
     ticket_views = [
         ticket_view._replace(**_ticket_placeholders(indexes[ticket_view.number], ticket_view, placeholders))
-        for ticket_view in view.seats
+        for ticket_view in view.tickets
     ]
     texts: dict[str, Any] = {
         name: placeholders.name(name, getattr(view, name)) for name in _PERSONAL_TEXT_FIELDS
     }
-    view, page, schedules = build_model(view._replace(seats=ticket_views, payment=payment, **texts))
-    page = page._replace(spots=placeholders.name("spots", page.spots))
+    view, page, schedules = build_model(view._replace(tickets=ticket_views, payment=payment, **texts))
+    page = page._replace(seats=placeholders.name("seats", page.seats))
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
 
@@ -246,7 +246,7 @@ def _transfer_with_placeholders(transfer: BankTransferView, placeholders: Placeh
 
 
 def _order_shape(order: Registration, event: Event) -> object:
-    """Return the order without personal fields. Tickets 41 and 42 (in `seats`) become tickets 0 and 1."""
+    """Return the order without personal fields. Tickets 41 and 42 become tickets 0 and 1."""
     numbers = order.item_numbers()
     account = order.account
     return (
@@ -261,16 +261,16 @@ def _order_shape(order: Registration, event: Event) -> object:
 
 def _ticket_shape(ticket: Ticket, first_number: int) -> object:
     addon = None if ticket.addon is UNSET else (_addon_key(ticket.addon), ticket.addon.ticket - first_number)
-    return _ticket_key(ticket), ticket.number - first_number, addon, bool(ticket.spot)
+    return _ticket_key(ticket), ticket.number - first_number, addon, bool(ticket.seat)
 
 
 def _account_shape(account: Account, first_number: int, event: Event) -> object:
     """Return the order's charges and payments, with ids replaced by how they relate to each other.
 
-    `funds` say which payment pays for which ticket, and `seat` is that ticket's number, or 0 for none.
+    `funds` say which payment pays for which ticket; the number 0 stands for none.
     """
     charges = [
-        (_charge_key(charge), charge.seat - first_number, charge.order == account.order)
+        (_charge_key(charge), charge.ticket_number - first_number, charge.order == account.order)
         for charge in account.charges
     ]
     payment_indexes = {payment.id: index for index, payment in enumerate(account.payments)}
@@ -278,7 +278,7 @@ def _account_shape(account: Account, first_number: int, event: Event) -> object:
         (
             _funds_key(part),
             payment_indexes.get(part.payment),
-            part.seat - first_number if part.seat else None,
+            part.ticket_number - first_number if part.ticket_number else None,
             part.order == account.order,
         )
         for part in account.funds

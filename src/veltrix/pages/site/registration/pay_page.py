@@ -240,7 +240,7 @@ class SimulatedCheckoutPages:
         finished = payment.state is not ProviderPaymentState.OPEN
         response = self._pages.page(
             request,
-            "practice_payment.html",
+            "test_payment.html",
             title=payment.title,
             price=price,
             declined=not finished and "declined" in lenient_query(request.scope),

@@ -61,7 +61,7 @@ class RefundFormLoader:
         get no refund by bank transfer.
         """
         candidates = [(part.registration, False) for part in transferred if _needs_account(part)]
-        is_contact = access.seat is None and access.former_holder is None
+        is_contact = access.ticket_number is None and access.former_holder is None
         own_occurrences = (
             await self._booked_occurrences.refund_group(access.registration) if is_contact else []
         )

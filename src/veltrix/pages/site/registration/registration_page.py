@@ -5,13 +5,13 @@ fills the templates. For example, the cancellation dialog posts to `/r/{link}/ca
 and redirects to `/r/{link}?done=cancel`. The value of `done` selects the confirmation message.
 
 `access` says whose link was used. The contact sees the whole registration. An attendee sees only the ticket
-with the number `access.seat`. A former holder, who has transferred the registration, sees no tickets.
+with the number `access.ticket_number`. A former holder, who has transferred the registration, sees no
+tickets.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
@@ -25,6 +25,7 @@ from veltrix.domain.orders.registration import SEATED, FormerHolder, Registratio
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import addons_without_slot, as_scheduled, party_schedule
 from veltrix.domain.statement import holder_statement
+from veltrix.domain.values import replace
 from veltrix.features.invitations.added_tickets import AddedTickets
 from veltrix.features.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.features.payments.online.lifecycle import OnlinePayments
@@ -158,7 +159,7 @@ class RegistrationViewLoader:
             self._links,
             language,
             now_ms,
-            access.seat,
+            access.ticket_number,
             orders_ahead,
         )
         builder.summed_occurrences = await self._booked_occurrences.refund_group(registration)
@@ -166,13 +167,13 @@ class RegistrationViewLoader:
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         builder.chargebacks = await self._refunds.chargebacks(access)
         builder.addons_ahead = await self._waitlists.addons_ahead(registration, access.cached_event.partition)
-        if offers_addons(event, registration) and access.seat is None:
+        if offers_addons(event, registration) and access.ticket_number is None:
             view = await queries.event(event.id)
             builder.pools = () if view is None else view.pools
         return builder
 
     async def name_of_former_holder(self, access: RegistrationAccess, former: FormerHolder) -> str:
-        (person,) = await decrypt_payloads(self._vault, access.registration.event, [former.box])
+        (person,) = await decrypt_payloads(self._vault, access.registration.event, [former.payload])
         return "" if person is None else person.name
 
 
@@ -295,7 +296,9 @@ class RegistrationRenderer:
         # Show the reader's own days, slots and way to attend instead of the event's.
         if former is None and (spec.has_own_schedules or values["holder"].attendance):
             spec = values["holder"].as_attended(spec)
-            schedule = party_schedule(spec, access.registration, [access.seat] if access.seat else [])
+            schedule = party_schedule(
+                spec, access.registration, [access.ticket_number] if access.ticket_number else []
+            )
             is_cancelled = translated.event.status is EventStatus.CANCELLED
             facts = event_facts(as_scheduled(spec, schedule), fmt, is_cancelled=is_cancelled)
         dialogs = {"invoice": values["invoices"], "refund-account": refund_form and not refund_form.is_fixed}
@@ -365,7 +368,8 @@ class RegistrationRenderer:
                 access, builder, arrange, cache_inputs, placeholders, fmt.now_ms
             )
         registration, action = access.registration, lenient_query(request.scope).get("done", "")
-        may_change_address = view.may_change and not (registration.has_fixed_address and access.seat is None)
+        is_contact = access.ticket_number is None
+        may_change_address = view.may_change and not (registration.has_fixed_address and is_contact)
         return {
             **sections,
             **await self._private_values(request, access, name, fmt),
@@ -380,8 +384,8 @@ class RegistrationRenderer:
             "trouble": mail_problem.value,
             "better": suggest_email_correction(email) if may_change_address else None,
             "changes_address": may_change_address,
-            "single": access.seat,  # the ticket's number, if the link is for a single ticket
-            "needs_mail_code": view.may_change and not access.seat and needs_mail_code(access.registration),
+            "single": access.ticket_number,  # set if the link is for a single ticket
+            "needs_mail_code": view.may_change and not access.ticket_number and needs_mail_code(registration),
             "version": access.registration.version,
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
         }
@@ -463,7 +467,7 @@ class RegistrationPages:
             if should_show_tickets_first(access, holder, self._clock.now_ms()):
                 return self._pages.redirect(request, f"/r/{access.link}/tickets")
         response = await self._renderer.page(request, access, self._confirmation_message(request, access))
-        if query.get("done") == "register" and access.seat is None and not registration.is_donation:
+        if query.get("done") == "register" and access.ticket_number is None and not registration.is_donation:
             # The event's page then asks before the same address is registered again.
             response.headers.append(
                 self._recent_cookie.set_cookie_header(
@@ -546,7 +550,7 @@ class RegistrationPages:
             # The fingerprint tells a repeated submission from another choice under the same idempotency key.
             fingerprint_text = str(parse_ticket_number(values))
             if isinstance(command, ChooseAddOn | AddTicket):
-                fingerprint_text += f" {command.category}"
+                fingerprint_text += f" {command.ticket_type}"
             return await self._questions.submit(request, access, action, values, command, fingerprint_text)
         except Problem as problem:
             if is_decided(problem):  # the business rules refused, and the registration may have changed
@@ -568,7 +572,9 @@ class RegistrationPages:
         status = registration.status
         ticket = registration.find_item(whole_number(number))
         if action == "cancel" and status is not RegistrationStatus.CANCELLED:
-            if ticket is None or ticket.active or ticket.number == access.seat:  # shown in the heading
+            if (
+                ticket is None or ticket.active or ticket.number == access.ticket_number
+            ):  # shown in the heading
                 return ""
             return self._cancellation_message(request, access, ticket)
         if action == "addons" and (ticket is None or not ticket.active):

@@ -1,7 +1,4 @@
-"""The dialog in which buyers change their reserved seats.
-
-In routes, commands and stored fields, a `spot` is a reserved seat, and `seats` are an order's tickets.
-"""
+"""The dialog in which buyers change their reserved seats."""
 
 from __future__ import annotations
 
@@ -39,7 +36,9 @@ class SeatChoicePages:
         # The "redraw" button shows another part of the hall without saving the choice.
         if "redraw" in values or not chosen:
             return await self._render_dialog(request, access, values)
-        command = ChangeSeats(access.registration.id, seats=tuple(chosen), spots=tuple(chosen.values()))
+        command = ChangeSeats(
+            access.registration.id, ticket_numbers=tuple(chosen), seats=tuple(chosen.values())
+        )
         try:
             # The identity and the content let a repeated submission be recognized.
             identity = self._pages.request(access, "spots", values)
@@ -61,7 +60,7 @@ class SeatChoicePages:
         pages = self._pages
         hall = hall_of(event.spec)
         chosen = _chosen_seats(access, values)
-        if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
+        if not (hall and chosen and event.spec.choose_seats and can_change(order, event)):
             # `all=1` shows the whole order page, which might otherwise redirect to the tickets.
             return pages.redirect(request, f"/r/{access.link}", extra_query="&all=1")
         await pages.load_event_branding(request, event)
@@ -72,14 +71,14 @@ class SeatChoicePages:
             MapTicket(
                 field=f"spot.{ticket.number}",
                 title=ticket_kind_label(spec, ticket.kind, fmt),
-                spot=chosen[ticket.number],
+                seat=chosen[ticket.number],
             )
             for ticket in order.tickets(with_ended=True)
             if ticket.number in chosen
         ]
         return pages.page_with_problem(
             request,
-            "order_spots.html",
+            "order_seats.html",
             problem,
             link=access.link,
             key=pages.new_idempotency_key(),

@@ -15,7 +15,7 @@ def seat_warnings(order: Registration, spec: EventSpec) -> list[str]:
     if hall is None:
         return []
     warnings = {
-        "replaced": any(ticket.wished_spot and order.seat_of(ticket) for ticket in order.tickets()),
+        "replaced": any(ticket.wished_seat and order.seat_of(ticket) for ticket in order.tickets()),
         "apart": len(hall.groups(order.reserved_seats().values())) > 1,
     }
     return [name for name, applies in warnings.items() if applies]

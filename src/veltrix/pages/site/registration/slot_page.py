@@ -4,7 +4,7 @@ A slot is a bookable time within an event. For example, ticket 7 has entry at 10
 workshop at 14:00. The dialog's query string says what to do: `seat=7` changes the entry time, `seat=8`
 changes the workshop, and `add=7` adds another timed add-on to the ticket.
 
-An `item` is a ticket or an add-on. `category` is the key of an item's type.
+An `item` is a ticket or an add-on.
 """
 
 from __future__ import annotations
@@ -92,12 +92,12 @@ def order_schedule(
     order = access.registration
     text = texts(fmt.language, "pages")
     # Add-ons with the same `group` are alternatives, such as menus, and can be swapped for each other.
-    if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.categories)) or not can_change(
+    if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.ticket_types)) or not can_change(
         order, event
     ):
         return []
     items_by_number = {ticket.number: ticket for ticket in order.places(with_ended=True)}
-    may_change = access.seat is None  # a link to a single ticket cannot change the order
+    may_change = access.ticket_number is None  # a link to a single ticket cannot change the order
 
     def line(item: Ticket, state: str = "") -> ScheduleLine:
         slot = find_slot(spec, item.slot)
@@ -111,7 +111,7 @@ def order_schedule(
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
         return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_changeable else "")
 
-    tickets = [ticket for ticket in view.seats if ticket.active and not ticket.is_donation]
+    tickets = [ticket for ticket in view.tickets if ticket.active and not ticket.is_donation]
     addons_in_full_slots = addons_without_slot(order)
     cancelled_slots = closed_slots(spec, order)
     # The entry times come first, without a name. In reverse order, the first ticket of each time is kept.
@@ -150,7 +150,7 @@ def _addons_on_sale(
     applied_code = AppliedCode(code, None) if code else None
     listed_states = (*ON_SALE, TicketTypeAvailability.FULL)
     views = TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, pools, applied=applied_code).views()
-    return [addon for addon in views if addon.fits(ticket.category) and addon.offer in listed_states]
+    return [addon for addon in views if addon.fits(ticket.ticket_type) and addon.offer in listed_states]
 
 
 def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[TicketTypeView]:
@@ -165,17 +165,17 @@ def _has_time_for_addon(spec: EventSpec, order: Registration, ticket: Ticket, fm
     return any(
         clashing_slot(slot, booked) is None
         for item in spec.programme
-        if item.slots and keys.intersection(item.slots.categories)
+        if item.slots and keys.intersection(item.slots.ticket_types)
         for slot in item_slots(spec, item)
     )
 
 
 def _alternative_addon_keys(spec: EventSpec, ticket: Ticket) -> list[str]:
     """Return the keys of the other add-ons in this add-on's group."""
-    own_type = spec.ticket_type(ticket.category)
+    own_type = spec.ticket_type(ticket.ticket_type)
     return [
         other.key
-        for other in spec.categories
+        for other in spec.ticket_types
         if own_type and own_type.group and other.group == own_type.group and other is not own_type
     ]
 
@@ -286,14 +286,18 @@ def _slot_groups(
         del taken[key]
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
     if changed_item is ticket:
-        return picker.entry_groups([ticket.category], current_slots)
+        return picker.entry_groups([ticket.ticket_type], current_slots)
     other_slots = (
         find_slot(spec, addon.slot)
         for addon in active_addons(order, ticket.number)
         if addon is not changed_item
     )
     groups = picker.addon_groups(
-        "", ticket.category, _timed_addons(spec, ticket, fmt), current_slots, list(filter(None, other_slots))
+        "",
+        ticket.ticket_type,
+        _timed_addons(spec, ticket, fmt),
+        current_slots,
+        list(filter(None, other_slots)),
     )
     return sorted(groups, key=lambda group: not any(option.is_chosen for option in group.options))
 
@@ -305,7 +309,7 @@ def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Mov
     item = _requested_item(order, values)
     slot = find_slot(spec, values.get("slot", "").removesuffix(WAITLIST_SUFFIX))
     if item is not None and values.get("category") in (
-        item.category,
+        item.ticket_type,
         *_alternative_addon_keys(spec, item),
     ):
         return Move(order.id, item.number, values["category"])
@@ -313,10 +317,10 @@ def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Mov
         raise Problem(Refusal.SLOT_NOT_OFFERED.value)
     # A slot belongs to a `row` of the programme, which names the add-on type that is sold for it.
     if "add" in values:
-        return ChooseAddOn(order.id, item.number, slot.row.categories[0], slot.key)
+        return ChooseAddOn(order.id, item.number, slot.row.ticket_types[0], slot.key)
     if item.addon:
-        return Move(order.id, item.number, slot.row.categories[0], slot=slot.key)
+        return Move(order.id, item.number, slot.row.ticket_types[0], slot=slot.key)
     # The entry time changes. The checkboxes `with.<number>` select the tickets that move together.
     first, *others = [ticket for ticket in order.tickets() if values.get(f"with.{ticket.number}")] or [item]
     other_numbers = tuple(ticket.number for ticket in others) or UNSET
-    return Move(order.id, first.number, first.category, slot=slot.key, together=other_numbers)
+    return Move(order.id, first.number, first.ticket_type, slot=slot.key, together=other_numbers)

@@ -4,8 +4,7 @@ Ada asks for an offer link on her order's page (`/r/{link}`), and sends it to Be
 stored, so nothing changes yet. Ben opens it (`/o/{offer}`), enters his details and accepts. The ticket then
 usually moves to a registration of his own, and he is redirected to its page.
 
-Throughout, `access` refers to Ada's registration, whose `seats` are its tickets. A form's `key` is its
-idempotency key.
+Throughout, `access` refers to Ada's registration. A form's `key` is its idempotency key.
 """
 
 from __future__ import annotations
@@ -109,7 +108,7 @@ class TicketTransferPages:
             event=view,
             link=access.link,
             title=text["pass_on_title"].format(number=access.registration.place_of(number))
-            if len(access.registration.tickets()) > 1 and access.seat is None
+            if len(access.registration.tickets()) > 1 and access.ticket_number is None
             else text["give_present" if event.spec.sells_passes else "pass_on_one"],
             url=offer.url,
             message=message,
@@ -218,11 +217,11 @@ class TicketTransferPages:
         ):
             return None
         before_transfer = prior_decision[1].fact.previous
-        ticket = registration.find_item(offer.seat)
+        ticket = registration.find_item(offer.ticket_number)
         if ticket is None:
             return None
         if before_transfer is not None:
-            ticket = before_transfer.item(offer.seat)
+            ticket = before_transfer.item(offer.ticket_number)
         return f"/r/{await self._new_link(prior_decision[1].fact.registration or registration, ticket)}"
 
     async def _render_offer(
@@ -262,8 +261,8 @@ class TicketTransferPages:
             due=fmt.money(due_minor, ticket.currency) if due_minor > 0 else "",
             at_door=at_door,
             waits=registration.status is RegistrationStatus.WAITLISTED,
-            practice=registration.is_test_mode,
-            questions=[question for question in page_view.seat_questions if question.key in question_keys],
+            test_mode=registration.is_test_mode,
+            questions=[question for question in page_view.ticket_questions if question.key in question_keys],
             event_questions=page_view.questions,
             path=f"/o/{token}?lang={language}",
             redraws=f"/o/{token}",

@@ -19,7 +19,6 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 from functools import cached_property, reduce
 from operator import and_, or_
 from typing import Final, NamedTuple
@@ -31,6 +30,7 @@ from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.pricing import AppliedCode, Quote, QuoteLine, first_step, price_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.values import replace
 from veltrix.features.series.bookings.operations import BookingBody, DateIn
 from veltrix.features.series.occupancy import free_seats_for, occupancy_of, places_left
 from veltrix.formats.formatting.formatter import Formatter
@@ -124,7 +124,7 @@ class Basket(Checkout):
         self._offers, self.is_course = offers, is_course
         self.dates = [self._checkout_of(offer) for offer in chosen]
         for date in sorted(self.dates, key=lambda date: _date_order(date.view.event))[1:]:
-            date.quote = Quote([line for line in date.quote.lines if not line.category.is_donation])
+            date.quote = Quote([line for line in date.quote.lines if not line.ticket_type.is_donation])
         steps_by_date = [date.steps for date in self.dates if self._sells_chosen_tickets(date)]
         # For each ticket, the form uses the latest price step (the one with the fewest successors) that
         # applies on any date.
@@ -181,7 +181,7 @@ class Basket(Checkout):
                 )
         refusals = {
             Refusal.ACCESS_CODE_REQUIRED: date.needs_code,
-            Refusal.CATEGORY_NOT_ON_SALE: not self._sells_chosen_tickets(date),
+            Refusal.TICKET_TYPE_NOT_ON_SALE: not self._sells_chosen_tickets(date),
             Refusal.FULL: date.waits,
         }
         titles = (
@@ -232,10 +232,10 @@ class Basket(Checkout):
 
     def _unavailable_choices(self, date: Checkout) -> dict[str, str]:
         """Return the names of the chosen add-ons and access code that this date lacks, by form field."""
-        priced_items = {(line.ticket, line.category.key) for line in date.quote.lines}
+        priced_items = {(line.ticket, line.ticket_type.key) for line in date.quote.lines}
         missing = {
             addon_field(index, addon.key, addon.group): addon.title
-            for index, ticket_form in enumerate(self.seats)
+            for index, ticket_form in enumerate(self.tickets)
             for addon in ticket_form.addons
             if (index, addon.key) not in priced_items
         }
@@ -257,13 +257,13 @@ class Basket(Checkout):
         groups = defaultdict[tuple[str, int, bool], list[tuple[str, QuoteLine]]](list)
         for date in self.dates:
             for label, line in date.named_lines():
-                addon_key = "" if line.category.addon_to is None else line.category.key
+                addon_key = "" if line.ticket_type.addon_to is None else line.ticket_type.key
                 groups[addon_key, line.ticket, line.waits].append((label, line))
         summary = []
         for _, named_lines in sorted(groups.items()):
             labels, lines = zip(*named_lines, strict=True)
             title = " / ".join(dict.fromkeys(labels))
-            if not lines[0].category.is_donation:
+            if not lines[0].ticket_type.is_donation:
                 title = self._text["several_line"].format(title=title, count=len(lines))
             summary.append(SummaryLine.of(title, lines))
         return SummaryLine.counted(summary)
@@ -274,7 +274,7 @@ class Basket(Checkout):
         if self.is_course and ticket_type.admits:
             price = course_price(ticket_type, [(date.view, date.applied) for date in self.dates], self._fmt)
             price += " " + self._text["several_price"].format(count=len(self.dates))
-            row = row._replace(category=ticket_type._replace(price=price, before=""), later_price="")
+            row = row._replace(ticket_type=ticket_type._replace(price=price, before=""), later_price="")
         return row._replace(note="") if row.most else row  # `most` is the maximum quantity
 
     @property
@@ -341,19 +341,21 @@ def booking_body(
     dates, bodies = [], []
     for event in events:
         omitted = set(values.get(f"without.{event.id}", "").split())
-        steps = values[DATE_PREFIX + event.id].split(_STEP_SEPARATOR, limits.SEATS_PER_REGISTRATION_MAX)[1:]
+        steps = values[DATE_PREFIX + event.id].split(_STEP_SEPARATOR, limits.TICKETS_PER_REGISTRATION_MAX)[1:]
         fields = _with_tickets({name: values[name] for name in values.keys() - omitted}, steps, event.spec)
         body = register_body_from_form(fields, event.spec, language, locale)
         if event is not min(events, key=_date_order):
-            body.seats = [seat for seat in body.seats if not event.spec.is_donation(seat.category)]
-            if not body.seats:
+            body.tickets = [
+                ticket for ticket in body.tickets if not event.spec.is_donation(ticket.ticket_type)
+            ]
+            if not body.tickets:
                 continue
         bodies.append(body)
         shown_minor = whole_number(values.get(f"total.{event.id}", ""))
         dates.append(
             DateIn(
                 event.id,
-                body.seats,
+                body.tickets,
                 body.answers,
                 form_version=None,
                 access_code=body.access_code,
@@ -392,7 +394,7 @@ def _with_terms_of(page_view: EventPageView, dates: Sequence[EventPageView]) -> 
     ways = next((date.ways_to_pay for date in dates if date.ways_to_pay), [])
     return page_view._replace(
         questions=_distinct_questions(date.questions for date in dates),
-        seat_questions=_distinct_questions(date.seat_questions for date in dates),
+        ticket_questions=_distinct_questions(date.ticket_questions for date in dates),
         names=any(date.names for date in dates),
         ways_to_pay=[way for way in ways if all(way.value in offered for offered in methods_per_date)],
         returning=common_value([date.returning for date in dates]),
@@ -407,7 +409,7 @@ def _encode_start_and_prices(spec: EventSpec) -> str:
     """The start and the prices of a date, which the form sends back to detect changes."""
     prices = [
         f"{ticket_type.key}={ticket_type.price_minor}"
-        for ticket_type in spec.categories
+        for ticket_type in spec.ticket_types
         if not ticket_type.hidden
     ]
     return " ".join((spec.planned_start, *prices))

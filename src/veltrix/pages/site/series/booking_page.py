@@ -297,7 +297,7 @@ class BookingPages:
         )
         view = combined_view(offers, fmt.now_ms)
         _apply_ticket_choice(values, view.event.spec)
-        copy_first_ticket(values, values.get(RERENDER_FIELD, ""), view.event.spec.categories)
+        copy_first_ticket(values, values.get(RERENDER_FIELD, ""), view.event.spec.ticket_types)
         series = await self._series_pages.find(
             view.event.organizer, await self._series_pages.id_in_path(request)
         )
@@ -329,8 +329,8 @@ class BookingPages:
         )
         obstacle = basket.obstacle if proceeds else ""
         shows_details = proceeds and not obstacle
-        # The visitor has asked to choose seats ("spots") on the seating plan.
-        if shows_details and values.get(RERENDER_FIELD) == "spots" and spec.choose_spots:
+        # The visitor has asked to choose seats on the seating plan.
+        if shows_details and values.get(RERENDER_FIELD) == "spots" and spec.choose_seats:
             occupancy = await self._availability.common_occupancy([date.view.event for date in basket.dates])
             seat_map = checkout_map(spec, occupancy, values, self._pages.language(request), None)
         return render_checkout(
@@ -386,7 +386,7 @@ def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> None:
     """
     if ticket := values.pop("ticket", ""):
         values[QUANTITY_PREFIX + ticket] = str(
-            requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)
+            requested_ticket_count(values, limits.TICKETS_PER_REGISTRATION_MAX)
         )
     apply_quantities(values, spec)
 

@@ -49,7 +49,7 @@ class OccurrenceLink(NamedTuple):
     link: str
     called_off: bool
     """Whether the organizer has cancelled the occurrence."""
-    spots: str
+    seats: str
     """The reserved seats as text, if any."""
 
 
@@ -144,7 +144,7 @@ class BookingSection:
     async def build_view(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
         """Build the section; None for a single ticket's link, or if there are no other occurrences."""
         registration = access.registration
-        if access.seat is not None:
+        if access.ticket_number is not None:
             return None
         booking = await self._booked_occurrences.order_occurrences(registration)
         occurrences = booking.held  # the occurrences whose tickets the buyer has not transferred

@@ -92,7 +92,7 @@ def _slot_groups(view: EventView, registration: Registration, fmt: Formatter) ->
         return []
     chosen = timed[0].slot if timed[0].slot in fitting else fitting[0]
     groups = SlotPicker(view, fmt, may_wait=False).entry_groups(
-        {ticket.category for ticket in timed}, [chosen]
+        {ticket.ticket_type for ticket in timed}, [chosen]
     )
     return [
         group._replace(

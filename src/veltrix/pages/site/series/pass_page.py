@@ -1,7 +1,7 @@
 """The pages of a pass, a ticket for several visits to a series, such as ten yoga classes.
 
 The pass is one registration, whose page shows the remaining visits and the occurrences (dates) on offer. Each
-booked visit is another registration, which names its pass in `visit.card`. Text keys also call a pass `card`.
+booked visit is another registration, which names its pass in `visit.pass_id`.
 
 For some days, the buyer may withdraw from the purchase. The law prescribes the withdrawal button, its wording
 and its confirmation step (Directive 2011/83/EU, Article 11a).
@@ -121,7 +121,7 @@ class PassSectionView:
     """The last day of the withdrawal period; empty once it is over."""
     paid: bool
     """Whether nothing is due, so that visits can be booked."""
-    ticket: str
+    visit_ticket_type: str
     """The name of the ticket type that each visit uses, if there are several types."""
     later: str
     """The cursor for the next page of `dates`; empty on the last page."""
@@ -169,9 +169,9 @@ class PassSections:
         registration = access.registration
         event = access.cached_event.event
         visit = registration.visit
-        if not visit or access.seat is not None:
+        if not visit or access.ticket_number is not None:
             return None
-        visit_pass = await self._queries.registration(visit.card)
+        visit_pass = await self._queries.registration(visit.pass_id)
         if visit_pass is None or not await is_same_person(self._vault, visit_pass, registration):
             return None
         words = texts(self._pages.language(request), "pages")
@@ -191,7 +191,7 @@ class PassSections:
     async def pass_section(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
         visit_pass, event = access.registration, access.cached_event.event
-        if access.seat is not None or not pass_terms_of(event.spec, visit_pass):
+        if access.ticket_number is not None or not pass_terms_of(event.spec, visit_pass):
             return None
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
@@ -205,7 +205,7 @@ class PassSections:
         booked = {visit.value.date for visit in upcoming}
         is_paid = visit_pass.payment_state() is not PaymentState.DUE
         bookable = remaining and is_paid and now_ms < until_ms and not visit_pass.is_test_mode
-        type_key = pass_terms_of(spec, visit_pass)[0].ticket
+        type_key = pass_terms_of(spec, visit_pass)[0].visit_ticket_type
         series = spec.series and await self._store.get_cached(event.organizer, spec.series.id)
         after = lenient_query(request.scope).get("after", "")
         offers: list[EventView] = []
@@ -228,7 +228,7 @@ class PassSections:
             if _offers_withdrawal(event, visit_pass, now_ms)
             else "",
             paid=is_paid,
-            ticket="" if type_name is None else type_name.best(language),
+            visit_ticket_type="" if type_name is None else type_name.best(language),
             later=shown_offers[-1].event.spec.planned_start if len(offers) > _OFFERED_MAX else "",
             goes_on=bool(
                 series
@@ -364,7 +364,7 @@ class PassPages:
         return response
 
     async def _buyer(self, access: RegistrationAccess) -> Person | None:
-        encrypted = (access.former_holder or access.registration).box
+        encrypted = (access.former_holder or access.registration).payload
         (person,) = await decrypt_payloads(self._vault, access.registration.event, [encrypted])
         return person
 

@@ -70,8 +70,8 @@ class RebookingSections:
         - `choice`: the `DateChoice`, only for the dialog.
         - `same_refunds`: whether the refund deadlines stay, instead of moving with the date.
         """
-        # `access.seat` is set for a link to a single ticket, which may not rebook the whole order.
-        if access.seat is not None or access.cached_event.event.spec.series is None:
+        # `access.ticket_number` is set for a link to a single ticket, which may not rebook the whole order.
+        if access.ticket_number is not None or access.cached_event.event.spec.series is None:
             return None
         if replacement := await self._replacement(request, access):
             return {"dates": [], "instead": replacement, "why": ""}
@@ -116,7 +116,7 @@ class RebookingSections:
     async def _refusal_reason(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """Return why an order made in test mode or with a pass cannot be rebooked, if others could be.
 
-        Otherwise return "". Text keys call test mode `practice` and a multi-visit pass `card`.
+        Otherwise return "".
         """
         registration = access.registration
         words = texts(self._pages.language(request), "pages")
@@ -157,7 +157,11 @@ class RebookingSections:
         donations, for tickets that were used or already cancelled, and after a chargeback."""
         registration = access.registration
         event = access.cached_event.event
-        if access.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
+        if (
+            access.ticket_number is not None
+            or event.status is not EventStatus.CANCELLED
+            or not event.spec.is_date
+        ):
             return 0
         statement = statement_of(event, registration)
         if used_items(registration) or registration.status not in ACTIVE or statement.undecided_minor:
@@ -214,7 +218,7 @@ class RebookingPages:
     async def rebook(self, request: HttpRequest) -> HttpResponse:
         """Rebook to the chosen occurrence, and redirect to the new registration."""
         values, access = await self._pages.read_registration_form(request)
-        if access.seat is not None:
+        if access.ticket_number is not None:
             raise Problem("organizers_only")
         try:
             new_registration = await self._rebookings.rebook(

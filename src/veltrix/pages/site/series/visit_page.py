@@ -7,6 +7,7 @@ the seat, and `s0.t.*` are the appointments (add-ons with a time slot).
 
 from __future__ import annotations
 
+import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -63,7 +64,7 @@ class VisitPages:
             slots = slot_request(
                 values, ticket_index=0, type_key=values.get("s0.category", ""), spec=view.event.spec
             )
-            appointments = [TimedAddOnIn(**addon) for addon in slots.get("timed_addons", ())]
+            appointments = msgspec.convert(slots.get("timed_addons", []), list[TimedAddOnIn])
             choice = VisitIn(
                 view.event.id,
                 slots.get("slot", UNSET),
@@ -105,7 +106,7 @@ class VisitPages:
         fmt = pages.formatter(request)
         pass_terms = pass_terms_of(access.cached_event.event.spec, access.registration)[0]
         # The terms name the ticket type of a visit. Use its current price step, such as early bird.
-        (type_key,) = ticket_types_at(view, [pass_terms.ticket])
+        (type_key,) = ticket_types_at(view, [pass_terms.visit_ticket_type])
         hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": type_key}
         # `full_minor` is the price before discounts.
         free_addons = [
@@ -117,7 +118,7 @@ class VisitPages:
         seat_map = None
         entry_times = picker.entry_groups([type_key], values.values())
         appointments = picker.addon_groups("s0.t.", type_key, free_addons, values.values())
-        if spec.choose_spots and spec.hall:
+        if spec.choose_seats and spec.hall:
             occupancy = await self._availability.occupancy(event)
             seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, reservation=None)
         if not (entry_times or appointments or seat_map):

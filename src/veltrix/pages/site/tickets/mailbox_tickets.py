@@ -131,7 +131,7 @@ class MailboxTicketsOperations:
         name = ""
         needs_code = False
         if match.link == signer.link(registration.id, registration.holder):
-            (contact,) = await decrypt_payloads(self.ports.vault, registration.event, [registration.box])
+            (contact,) = await decrypt_payloads(self.ports.vault, registration.event, [registration.payload])
             name = contact.name if contact else ""
             needs_code = needs_mail_code(registration)
         if needs_code:

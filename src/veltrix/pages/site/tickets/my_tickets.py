@@ -178,11 +178,11 @@ class MyTicketsOperations:
     ) -> None:
         """Mail the links for one organizer.
 
-        A match has a `buyer` if the person has transferred the tickets. Their encrypted data (`box`) is then
-        stored there, because the registration may have a new contact.
+        A match has a `buyer` if the person has transferred the tickets. Their encrypted data is then stored
+        there, because the registration may have a new contact.
         """
         first = matches[0]
-        encrypted_contact = first.registration.box if first.buyer is None else first.buyer.box
+        encrypted_contact = first.registration.payload if first.buyer is None else first.buyer.payload
         (person,) = await decrypt_payloads(self._vault, first.registration.event, [encrypted_contact])
         default_locale = first.event.spec.title.default if person is None else person.locale
         locale = language or default_locale
@@ -232,6 +232,6 @@ def _ticket_counts(event: Event, registration: Registration, language: str) -> l
     titles = (
         ticket_title(spec, ticket_type, find_slot(spec, ticket.slot), language)
         for ticket in registration.priced_units()
-        if not ticket.addon and (ticket_type := spec.ticket_type(ticket.category))
+        if not ticket.addon and (ticket_type := spec.ticket_type(ticket.ticket_type))
     )
     return [(count, title) for title, count in Counter(titles).items()]

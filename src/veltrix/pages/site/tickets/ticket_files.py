@@ -1,8 +1,7 @@
 """The downloads behind a registration's secret link: a PDF, a calendar file, and Apple and Google Wallet
 passes.
 
-Each handler first loads the valid tickets that the link gives access to. `seat` in a path is a ticket's
-number.
+Each handler first loads the valid tickets that the link gives access to.
 """
 
 from __future__ import annotations
@@ -85,7 +84,9 @@ class TicketDownloads:
         access = tickets.access
         language = self._pages.language(request)
         event_sequence = await latest_sequence(self._queries, access.cached_event)
-        uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, event_sequence)
+        uid, sequence = entry_identity(
+            access.registration.id, access.ticket_number, tickets.contact, event_sequence
+        )
         calendar = new_calendar("PUBLISH")
         # An event with several days or time slots can have a calendar entry for each.
         for period_uid, period, cancelled in calendar_periods(spec, uid, tickets.schedule):
@@ -191,15 +192,15 @@ class TicketDownloads:
                     "name": sanitize_multiline(ticket.attendee or tickets.view.name),
                     "when": ticket_times(ticket.number),
                     "ticket": sanitize_multiline(ticket.title),
-                    "spot": sanitize_multiline(ticket.spot),  # the reserved seat
+                    "spot": sanitize_multiline(ticket.seat),  # the reserved seat
                     "more": fmt.comma.join(
                         sanitize_multiline(addon.title)
                         for addon in ticket.addons
                         if addon.active and not addon.waits
                     ),
-                    # `ticket.ticket` is the signed ticket code. The QR code holds it as part of a URL.
-                    "code": self._links.ticket_page(tickets.event.id, ticket.ticket),
-                    "text": ticket.ticket,
+                    # The QR code holds it as part of a URL.
+                    "code": self._links.ticket_page(tickets.event.id, ticket.ticket_code),
+                    "text": ticket.ticket_code,
                 }
                 for ticket in tickets.ticket_views
             ],

@@ -152,9 +152,9 @@ class TicketFinder:
             # A decision's subject is the id of the registration or event that the command concerned.
             if is_id(REGISTRATION, decision.subject):
                 registration_ids.append(decision.subject)
-                if fact and fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.seat is not None:
+                if fact and fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.ticket_number is not None:
                     # The transferred ticket may have moved to a new registration with a derived id.
-                    registration_ids.append(received_id(decision.subject, fact.seat))
+                    registration_ids.append(received_id(decision.subject, fact.ticket_number))
         buyers = []
         for registration_id in dict.fromkeys(registration_ids):
             if registration := await self._queries.registration(registration_id):
@@ -182,7 +182,7 @@ class TicketFinder:
             or invoices_of(buyer.registration, buyer.order)
         ):
             return None
-        (contact,) = await decrypt_payloads(self._vault, event.id, [buyer.box])
+        (contact,) = await decrypt_payloads(self._vault, event.id, [buyer.payload])
         if contact is None or not contact.email:  # erased
             return None
         link = buyer_link(self._link_builder.signer, buyer)

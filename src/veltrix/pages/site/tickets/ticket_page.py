@@ -76,7 +76,7 @@ class TicketPage:
             request,
             "tickets.html",
             it=tickets.view,
-            seats=tickets.ticket_views,
+            tickets=tickets.ticket_views,
             event=event_view(tickets.event, language, self._clock.now_ms()),
             facts=facts,
             announcements=await self._announcements.load(
@@ -86,7 +86,7 @@ class TicketPage:
             days=validity_by_ticket,
             day=next(iter(validity_by_ticket.values())) if len({*validity_by_ticket.values()}) == 1 else None,
             link=tickets.access.link,
-            single=tickets.access.seat,
+            single=tickets.access.ticket_number,
             zone=spec.time_zone,
             ends_ms=extended_to_last_slot(spec).effective_end_ms(),
             is_live=awaits_check_in or tickets.view.is_pending,

@@ -82,11 +82,11 @@ class ValidTicketLoader:
             self._links,
             language,
             now_ms,
-            access.seat,
+            access.ticket_number,
         )
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         view = builder.view()
-        tickets = [ticket for ticket in view.seats if ticket.ticket]
+        tickets = [ticket for ticket in view.tickets if ticket.ticket_code]
         if not tickets:
             raise Problem("not_found")
         holder = await pages.holder_details(request, access)

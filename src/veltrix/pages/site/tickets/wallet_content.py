@@ -48,9 +48,9 @@ def pass_content(
         starts_at=format_iso_local(starts_ms, spec.time_zone),
         ends_at=format_iso_local(spec.planned_end_ms(), spec.time_zone),
         name=sanitize_multiline(ticket.attendee or view.name),
-        category=sanitize_multiline(f"{ticket.spot} · {ticket.title}" if ticket.spot else ticket.title),
-        qr_url=links.ticket_page(event.id, ticket.ticket) if ticket.ticket else "",
-        ticket_code=ticket.ticket,
+        ticket_type=sanitize_multiline(f"{ticket.seat} · {ticket.title}" if ticket.seat else ticket.title),
+        qr_url=links.ticket_page(event.id, ticket.ticket_code) if ticket.ticket_code else "",
+        ticket_code=ticket.ticket_code,
         colour=branding.colour,
         language=language,
         day_ends_at=""

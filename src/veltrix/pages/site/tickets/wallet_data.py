@@ -43,7 +43,7 @@ class WalletData(PersonalDataStore):
 def _wallet_pass_serials(event_data: SubjectEventData) -> set[WalletPassSerial]:
     """Return the wallet pass serials of the tickets that the person holds or held.
 
-    A ticket with its own encrypted personal data (`box`) belongs to that guest, not to the order's contact.
+    A ticket with its own encrypted personal data belongs to that guest, not to the order's contact.
     """
     # Earlier versions of the registrations count too, because serials change with the holder.
     versions = event_data.registration_snapshots()
@@ -51,7 +51,7 @@ def _wallet_pass_serials(event_data: SubjectEventData) -> set[WalletPassSerial]:
         WalletPassSerial(version.id, ticket.number, ticket.holder)
         for version in versions
         for ticket in version.tickets(with_ended=True)
-        if ticket.box is None
+        if ticket.payload is None
     }
     return as_contact | {
         WalletPassSerial(registration.id, ticket.number, ticket.holder)

@@ -53,8 +53,8 @@ _ERASURE_MS: Final = 60_000
 """How long it may take until an erased person's encryption keys are destroyed."""
 _IRRELEVANT_FACTS: Final = frozenset(
     {
-        FactKind.SEAT_CHECKED_IN,
-        FactKind.SEAT_CHECK_IN_UNDONE,
+        FactKind.TICKET_CHECKED_IN,
+        FactKind.TICKET_CHECK_IN_UNDONE,
         FactKind.REGISTRATION_PAYMENT_RECORDED,
         FactKind.REGISTRATION_HOLD_EXTENDED,
     }
@@ -162,7 +162,7 @@ class WalletUpdates:
             registration, event, personal_data, self._links.signer, self._links, language, now_ms
         ).view()
         ticket = next(
-            (candidate for candidate in view.seats if candidate.number == serial.ticket_number), None
+            (candidate for candidate in view.tickets if candidate.number == serial.ticket_number), None
         )
         if ticket is None:
             return None

@@ -34,11 +34,8 @@ _MAIL_BLANKS: Final = (
     "entry_code",
     "place",  # the rank of the recipient's entry in a ticket lottery
 )
-"""The names of a mail's blanks. The next three tuples name the blanks of parts of a mail.
-
-In templates, `seats` is the ticket list, `ticket` a ticket code and `spot` a reserved seat.
-"""
-_TICKET_BLANKS: Final = ("number", "attendee", "ticket", "picture", "addons", "spot")
+"""The names of a mail's blanks. The next three tuples name the blanks of parts of a mail."""
+_TICKET_BLANKS: Final = ("number", "attendee", "ticket_code", "picture", "addons", "seat")
 _TOTAL_BLANKS: Final = ("total",)
 _BANK_TRANSFER_BLANKS: Final = ("due", "deadline", "reference", "picture")
 _EVENT_VALUES: Final = frozenset(
@@ -49,7 +46,7 @@ _EVENT_VALUES: Final = frozenset(
         *("all_tickets", "instead_of", "day_date", "moved_from", "change", "change_instead", "change_note"),
         *("draw_time", "commitment", "entries"),
         *("moved_slots", "overlapped_slots", "other_times"),
-        *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),
+        *("ticket_type", "price", "full", "tax", "holder", "iban", "bic", "note"),
     }
 )
 """The variables that are filled in after rendering, so their values are not in the cache key."""
@@ -84,7 +81,7 @@ class BuiltInTexts:
 
     def ticket(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for one ticket."""
-        return self._render("seat.{}.j2", language, values, _TICKET_BLANKS)
+        return self._render("ticket.{}.j2", language, values, _TICKET_BLANKS)
 
     def addon(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for an add-on within its ticket."""

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import quote
@@ -22,6 +21,7 @@ import icalendar
 from veltrix.domain import limits
 from veltrix.domain.events.event import Day, Event
 from veltrix.domain.mail.spec import CANCEL, REQUEST
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.ical import (
     build_calendar_entry,
     day_uid,

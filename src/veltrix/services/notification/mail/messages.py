@@ -8,7 +8,7 @@ so that deleting the text stops the remaining mails.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
@@ -16,6 +16,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formats.formatting.formats import language_of
 from veltrix.formats.texts import as_message_template

@@ -9,7 +9,7 @@ milliseconds. Filling in the blanks takes about 50 microseconds. Whatever change
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -24,6 +24,7 @@ from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.slots.schedule import ScheduleEntry
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.event_changes import change_text, slot_move_lines
 from veltrix.formats.formatting.formats import (
     NO_BREAK,
@@ -343,7 +344,7 @@ class PreparedTemplate:
         return values
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
-        """Return the main template variables. Templates call the tickets `seats`."""
+        """Return the main template variables."""
         spec = self._shown_spec
         hold_settings = spec.holds
         is_held = variant.status is RegistrationStatus.HELD
@@ -363,11 +364,11 @@ class PreparedTemplate:
             "may_confirm": is_held
             and spec.payment is None
             and (hold_settings is None or hold_settings.registrant_may_confirm),
-            "priced": any(ticket_type.may_cost for ticket_type in spec.categories),
+            "priced": any(ticket_type.may_cost for ticket_type in spec.ticket_types),
             "has_link": self.has_link,
-            "has_seats": self.layout.seats,
+            "has_seats": self.layout.passes_tickets,
             "has_deadline": self.layout.deadline and is_held,
-            "has_card": spec.sells_passes,  # templates call a pass a "card"
+            "has_card": spec.sells_passes,
             "has_invite": self.calendar_method is not None,
             "has_unsubscribe": bool(subscription_category(variant.kind)),
             "optional": self._can_unsubscribe,
@@ -383,7 +384,7 @@ class PreparedTemplate:
             "renewed": details.has_new_code,
             "series_date": self._series_date(variant),
             "instead_of": self._format_local_time(variant.rebooked_from) if variant.rebooked_from else "",
-            "by_card": variant.paid_by_pass,
+            "by_pass": variant.paid_by_pass,
             "paid_elsewhere": variant.paid_elsewhere,
             "approved": variant.approved,
             "provisional": variant.provisional,
@@ -561,9 +562,9 @@ class PreparedTemplate:
             self._lines.add_upload_link(
                 ticket_lines if self._is_custom else payment_lines, personal.missing_files, personal.link
             )
-        if self.layout.seats and self._is_custom:
+        if self.layout.passes_tickets and self._is_custom:
             self._add_custom_text_lines(ticket_lines, personal, pictures)
-        elif self.layout.seats:
+        elif self.layout.passes_tickets:
             self._add_built_in_text_lines(payment_lines, ticket_lines, personal, pictures)
         plain["payment"], html["payment"] = payment_lines.encoded()
         plain["seats"], html["seats"] = ticket_lines.encoded()
@@ -694,7 +695,7 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
         and custom is not None
         and "seats" not in custom.used_personal_variables
     ):
-        layout = replace(layout, seats=False)  # also omits the QR code images
+        layout = replace(layout, passes_tickets=False)  # also omits the QR code images
     if variant.is_donation:  # a donation admits nobody, so it has no calendar entry or QR code
         method = CANCEL if variant.has_lost_last_ticket else None
         layout = replace(layout, method=method, codes=False, tickets=layout.tickets or layout.codes)
@@ -725,7 +726,7 @@ def locale_of(event: Event, locale: str) -> str:
     """The language tag of the event's texts that fits `locale` best, so that few templates serve all
     recipients."""
     spec = event.spec
-    texts = [spec.title, spec.venue, *(ticket_type.title for ticket_type in spec.categories)]
+    texts = [spec.title, spec.venue, *(ticket_type.title for ticket_type in spec.ticket_types)]
     known = dict.fromkeys(tag for text in texts if text is not None for tag in text.values)
     tag = best_tag((locale,), known) or ""
     language = language_of(locale, spec.title.default)

@@ -73,7 +73,7 @@ from veltrix.services.notification.notice_data import NoticeData
 _SAMPLE_REGISTRATION_ID: Final = "reg_00000000000000000000000000000000"
 _SAMPLE_EVENT_ID: Final = "evt_00000000000000000000000000000000"
 _SAMPLE_SIGNER: Final = Signer(b"a key that opens no door at all.")
-_SAMPLE_TICKET_CODE: Final = _SAMPLE_SIGNER.ticket(_SAMPLE_EVENT_ID, seat=1, holder=1)
+_SAMPLE_TICKET_CODE: Final = _SAMPLE_SIGNER.ticket_code(_SAMPLE_EVENT_ID, ticket_number=1, holder=1)
 _SAMPLE_ADDRESS: Final = "alex@sample.example"
 _SAMPLE_TIME_MS: Final = 1_900_000_000_000
 _compile_cached = lru_cache(limits.MESSAGES_CACHED)(CustomText)
@@ -116,7 +116,11 @@ class TemplatePreviews:
         if template.layout.deadline and "deadline" not in custom.used_personal_variables:
             warnings.append("no 'deadline': people do not learn until when they must act")
         delivers_tickets = status_of(NoticeKind(draft.kind)) is RegistrationStatus.CONFIRMED
-        if template.layout.seats and delivers_tickets and "seats" not in custom.used_personal_variables:
+        if (
+            template.layout.passes_tickets
+            and delivers_tickets
+            and "seats" not in custom.used_personal_variables
+        ):
             warnings.append("no 'seats': people do not get their ticket codes")
         if spec_of(draft.kind).category and "unsubscribe" not in custom.used_personal_variables:
             warnings.append("no 'unsubscribe': only mail programs with a button of their own can offer it")
@@ -146,7 +150,6 @@ class TemplatePreviews:
     ) -> MailPreview:
         """Render an organizer's message as the contact of `registration` would receive it."""
         # Build a stand-in notice with sequence number 0, under which `MessageTexts.of` caches the drafts.
-        # `registration.box` is the contact's encrypted personal data.
         notice = Notice(
             id="ntc_sample",
             organizer=event.organizer,
@@ -157,12 +160,12 @@ class TemplatePreviews:
             registration=registration.id,
             recipient=registration.person,
             channel="",
-            key_id=registration.box.key_id,
+            key_id=registration.payload.key_id,
             created_ms=_SAMPLE_TIME_MS,
         )
         fact = Fact(FactKind.REGISTRATION_CHANGED, event.id, event.organizer)
         person = Person(reader.name, reader.email or _SAMPLE_ADDRESS, reader.locale)
-        data = NoticeData(notice, notice.seq, fact, registration, registration.box, event, person)
+        data = NoticeData(notice, notice.seq, fact, registration, registration.payload, event, person)
         data.presentation = presentation
         renderer = Renderer(
             self.sender,
@@ -181,7 +184,7 @@ class TemplatePreviews:
         draft: Draft,
         event: Event,
         registration: Registration,
-        seat: int | None,
+        ticket_number: int | None,
         name: str,
         link: str,
         join_url: str,
@@ -189,13 +192,13 @@ class TemplatePreviews:
         """Return the subject and HTML of a message that is shown on an order page, or None if rendering
         fails.
 
-        `seat` is the number of the reader's ticket, or None if the reader placed the order.
+        `ticket_number` is the number of the reader's ticket, or None if the reader placed the order.
         """
         locale = locale_of(event, draft.locale)
         variant = Variant(
             NoticeKind.MESSAGE,
             registration.status,
-            is_attendee=seat is not None,
+            is_attendee=ticket_number is not None,
             locale=locale,
             today_ms=event.changed_ms,
             holder=HolderDetails(join_url),
@@ -228,7 +231,7 @@ class TemplatePreviews:
             custom = compile_message(draft) if draft.kind == NoticeKind.MESSAGE else CustomText(draft)
         template = self._template(draft, shown_event, custom, branding)
         base_url = self.sender.base_url
-        ticket_type = shown_event.spec.categories[0]
+        ticket_type = shown_event.spec.ticket_types[0]
         personal = PersonalValues(
             notice=identity,
             created_ms=_SAMPLE_TIME_MS,
@@ -266,14 +269,13 @@ class TemplatePreviews:
         return template.write(personal)
 
     def customized(
-        self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
+        self, dates_letter: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
     ) -> Letter | None:
         """Render the mail about a booking of several dates with the organizer's custom text.
 
         Such a booking gets one mail instead of one per date. `notice` describes the mail that the first date
-        would have got, and selects the text. `seats` is a letter that lists the booked dates, and its body
-        fills the variable `{{ seats }}`. Return None if there is no custom text, or if it fails for this
-        event.
+        would have got, and selects the text. `dates_letter` lists the booked dates, and its body fills the
+        variable `{{ seats }}`. Return None if there is no custom text, or if it fails for this event.
         """
         event, registration = notice.event, notice.registration
         custom = CustomTextCache().best(templates, notice.kind, notice.locale, event.spec.title.default)
@@ -294,22 +296,28 @@ class TemplatePreviews:
             holder=HolderDetails(notice.join_url),
         )
         try:
-            template = PreparedTemplate(self.texts, event, variant, self.sender, custom, seats.branding)
+            template = PreparedTemplate(
+                self.texts, event, variant, self.sender, custom, dates_letter.branding
+            )
         except TemplateFault:
             return None
         subject, text, html = custom.with_blanks(template.values)
         plain_values = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "")
-        plain_values |= {"name": clean(seats.name), "link": notice.link, "registration": registration.id}
+        plain_values |= {
+            "name": clean(dates_letter.name),
+            "link": notice.link,
+            "registration": registration.id,
+        }
         if registration.pay_by_ms:
             plain_values["deadline"] = format_instant(
                 registration.pay_by_ms, event.spec.time_zone, template.language
             )
         html_values = {name: escape(value) for name, value in plain_values.items()}
         return replace(
-            seats,
+            dates_letter,
             subject=subject,
-            text=fill_blanks(text, plain_values | {"seats": seats.text}),
-            html=fill_blanks(html, html_values | {"seats": seats.html}),
+            text=fill_blanks(text, plain_values | {"seats": dates_letter.text}),
+            html=fill_blanks(html, html_values | {"seats": dates_letter.html}),
             language=custom.draft.locale,
         )
 
@@ -384,7 +392,7 @@ def _sample_event() -> EventSpec:
         starts_local="2031-05-01T10:00",
         ends_local="2031-05-01T18:00",
         pools=(PoolSpec("main", 100),),
-        categories=(TicketType("standard", ticket, ("main",), 1500),),
+        ticket_types=(TicketType("standard", ticket, ("main",), 1500),),
         venue=venue,
     )
 

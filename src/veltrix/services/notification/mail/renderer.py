@@ -5,9 +5,8 @@ is the registration's contact, and sees both tickets and the prices. Ben is an a
 ticket. Such differences in wording make up a `Variant`. A template is prepared once per variant, and then
 filled with each recipient's `PersonalValues`.
 
-`registration.seats` holds the tickets and their add-ons, and `fact.seat` is the number of the one that
-changed. A `box` is a person's encrypted data, and `data.payload` is the recipient's box. So `ticket.box is
-data.payload` means that the ticket is in the recipient's name.
+`fact.ticket_number` is the ticket or add-on that changed. `data.payload` is the recipient's encrypted data.
+So `ticket.payload is data.payload` means that the ticket is in the recipient's name.
 """
 
 from __future__ import annotations
@@ -147,7 +146,7 @@ class Renderer:
         tickets = _shown_tickets(data) if shows_tickets else []  # (index in the order, ticket) pairs
         admission_count = len(registration.tickets())
         lines = self._ticket_lines(tickets, data, kind)
-        shows_money = kind.spec.layout.seats and not (  # `seats`: this kind of mail can list tickets
+        shows_money = kind.spec.layout.passes_tickets and not (
             is_attendee or variant.is_multi_date_invoice or asks_to_confirm
         )
         balance = _balance(data, kind) if shows_money else None
@@ -300,7 +299,7 @@ class Renderer:
         """Return a ticket's line as the recipient may see it, without another holder's code and name."""
         registration = data.registration
         # The contact sees a ticket if it is their own, or if they registered its current holder.
-        is_visible = is_attendee or ticket.box is None or is_named_by_contact(ticket)
+        is_visible = is_attendee or ticket.payload is None or is_named_by_contact(ticket)
         status_label = ""
         if not ticket.active:
             status_label = "cancelled" if ticket.passed_on is UNSET else "given_away"
@@ -310,11 +309,11 @@ class Renderer:
             status_label = "changed"
         elif registration.is_test_mode:
             status_label = "practice"
-        elif ticket.wished_spot and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
+        elif ticket.wished_seat and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
             status_label = "other_spot"
         code = ""
         if is_visible and ticket.active and ticket.admits and _are_tickets_valid(data, kind):
-            code = self.signer.ticket(registration.event, ticket.number, ticket.holder)
+            code = self.signer.ticket_code(registration.event, ticket.number, ticket.holder)
         return TicketLine(
             ticket.number,
             position=registration.place_of(ticket.number),
@@ -364,9 +363,9 @@ def _missing_files(
         return ""
     personal_data = PersonalData(data.person, data.payload.form_version)
     if data.is_for_attendee:
-        personal_data.person, personal_data.seats = (
+        personal_data.person, personal_data.tickets = (
             None,
-            {ticket.number: data.person for _, ticket in tickets if ticket.box is data.payload},
+            {ticket.number: data.person for _, ticket in tickets if ticket.payload is data.payload},
         )
     return missing_files_text(data.event.spec.form, registration, personal_data, template.language)
 
@@ -375,7 +374,7 @@ def _asks_to_confirm_order(data: NoticeData) -> bool:
     """Return whether the mail asks the contact to confirm the order with a code, instead of its usual
     text.
     """
-    is_for_contact = data.payload is data.registration.box
+    is_for_contact = data.payload is data.registration.payload
     return needs_mail_code(data.registration) and spec_of(data.notice.kind).asks_for_code and is_for_contact
 
 
@@ -443,7 +442,7 @@ def _variant(
 def _with_changed_items(variant: Variant, fact: Fact, order: Registration) -> Variant:
     if variant.kind is NoticeKind.MONEY_KEPT:
         return variant._replace(keeps_donation={entry.to_pot for entry in fact.entries} == {Pot.PRICE})
-    if variant.kind is NoticeKind.SEAT_CANCELLED and variant.is_donation:
+    if variant.kind is NoticeKind.TICKET_CANCELLED and variant.is_donation:
         has_lost_ticket = any(map(fact.is_about, order.tickets(with_ended=True)))
         variant = variant._replace(has_lost_last_ticket=has_lost_ticket)
     return variant._replace(changes_several=True) if fact.together else variant
@@ -522,11 +521,9 @@ def _is_pass_visit_returned(data: NoticeData, kind: NoticeKind) -> bool:
 
 
 def _is_changed_by(ticket: Ticket, fact: Fact) -> bool:
-    """Return whether the fact changed the ticket's reserved seat (`spot`), the ticket, or its group
-    ticket.
-    """
+    """Return whether the fact changed the ticket's reserved seat, the ticket, or its group ticket."""
     if fact.reason == SEATS_CHANGED and fact.previous is not None:
-        return fact.previous.reserved_seats().get(ticket.number, UNSET) != ticket.spot
+        return fact.previous.reserved_seats().get(ticket.number, UNSET) != ticket.seat
     return fact.is_about(ticket)
 
 
@@ -560,14 +557,14 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     addons = [ticket for ticket in addons if not ticket.admits]  # a donation is named like an add-on
     return _payment_details(kind, data)._replace(
         has_ticket_link=any(
-            ticket.person is not UNSET and ticket.box is data.payload
+            ticket.person is not UNSET and ticket.payload is data.payload
             for ticket in registration.guests(with_ended=True)
         ),
         addon=addons[0].kind if len({item.kind for item in addons}) == 1 else "",
         addon_status=addons[0].addon.status.value if addons and addons[0].addon else "",
         has_giver=data.giver_key_id in data.names,
         has_earlier=data.earlier_registration is not None,
-        has_new_code=any(ticket.box is data.payload for ticket in reissued_attendee_tickets(data.fact)),
+        has_new_code=any(ticket.payload is data.payload for ticket in reissued_attendee_tickets(data.fact)),
     )
 
 
@@ -609,7 +606,7 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
                 status_label = addon.status.value
             elif is_subject_of_fact and kind is NoticeKind.MOVED:
                 status_label = "changed"
-        elif is_subject_of_fact and kind is NoticeKind.SEAT_CANCELLED:
+        elif is_subject_of_fact and kind is NoticeKind.TICKET_CANCELLED:
             status_label = "cancelled"
         elif addon.status is AddOnStatus.EXPIRED and (
             kind is NoticeKind.ADDON_EXPIRED or data.fact.reason == LATE_PAYMENT
@@ -640,7 +637,7 @@ def _undiscounted_price_minor(ticket: Ticket, spec: EventSpec) -> int:
     if ticket.code is UNSET:
         return 0
     discount_code = find_code(spec, ticket.code)
-    ticket_type = spec.ticket_type(ticket.category)
+    ticket_type = spec.ticket_type(ticket.ticket_type)
     if discount_code is None or discount_code.discount is None or ticket_type is None:
         return 0
     full_minor = ticket_type.price_minor
@@ -666,13 +663,13 @@ def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
 def _is_shown(ticket: Ticket, data: NoticeData, *, is_attendee: bool) -> bool:
     """Attendees see their own tickets. The contact sees active ones, and those that the fact has ended."""
     if is_attendee:
-        if ticket.box is None:
+        if ticket.payload is None:
             return False
         is_own = data.notice.recipient == ticket.person and ticket.active  # they may have several tickets
-        return is_own or ticket.box.key_id == data.payload.key_id
+        return is_own or ticket.payload.key_id == data.payload.key_id
     return ticket.active or (
         data.fact.is_about(ticket)
-        and data.fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_TRANSFERRED)
+        and data.fact.kind in (FactKind.REGISTRATION_TICKET_CANCELLED, FactKind.REGISTRATION_TRANSFERRED)
     )
 
 
@@ -701,8 +698,8 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
 
 def _attendee_name(data: NoticeData, index: int, ticket: Ticket) -> str:
     """Return the name of a ticket's holder, or an empty string if that is the contact."""
-    if ticket.box is not None:
-        return data.names.get(ticket.box.key_id, "")
+    if ticket.payload is not None:
+        return data.names.get(ticket.payload.key_id, "")
     attendees = data.person.attendees
     attendee = attendees[index] if index < len(attendees) else None
     return attendee.name if attendee is not None and attendee.name != data.person.name else ""

@@ -82,8 +82,10 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
 def _books_again(data: NoticeData) -> bool:
     """Whether a cancelled slot has ended a ticket, so that the mail leads to booking another time."""
     order = data.registration
-    has_lost_ticket = data.fact.seat is None or any(map(data.fact.is_about, order.tickets(with_ended=True)))
-    is_for_buyer = data.notice.kind in (NoticeKind.CANCELLED, NoticeKind.SEAT_CANCELLED) and not order.visit
+    has_lost_ticket = data.fact.ticket_number is None or any(
+        map(data.fact.is_about, order.tickets(with_ended=True))
+    )
+    is_for_buyer = data.notice.kind in (NoticeKind.CANCELLED, NoticeKind.TICKET_CANCELLED) and not order.visit
     return data.fact.reason == SLOT_CANCELLED and has_lost_ticket and is_for_buyer
 
 

@@ -330,7 +330,7 @@ class TicketLines:
         for ticket in _grouped(tickets):
             row = self._row(ticket)
             number = f" {ticket.position}" if ticket.position and len(tickets) > 1 else ""
-            values = {"number": encoded_ascii(number), "ticket": encoded_ascii(ticket.code)}
+            values = {"number": encoded_ascii(number), "ticket_code": encoded_ascii(ticket.code)}
             if ticket.code and self._has_qr_codes:
                 content_id = f"ticket-{ticket.number}.{notice}@{self._domain}"
                 png = ticket_qr_code(self._base_url, self._event.id, ticket.code).png()
@@ -343,7 +343,7 @@ class TicketLines:
             html_overrides = {"attendee": attendee_html}
             if ticket.seats:
                 seat = clean(ticket_seats_label(self._event.spec, ticket.seats, self._language))
-                values["spot"], html_overrides["spot"] = encode_plain_and_html(seat, seat)
+                values["seat"], html_overrides["seat"] = encode_plain_and_html(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
                 values["addons"] = measure_lines(plain)
@@ -523,7 +523,9 @@ class TicketLines:
         if zero_price_text and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
             zero_price_text = mail_wording(self._language, "marks/paid_elsewhere")
         values: dict[str, object] = {
-            "category": clean(ticket_kind_label(self._event.spec, key.ticket_kind, self._fmt, self._locale)),
+            "ticket_type": clean(
+                ticket_kind_label(self._event.spec, key.ticket_kind, self._fmt, self._locale)
+            ),
             "price": money(key.price_minor) if priced and key.price_minor else zero_price_text,
             "full": money(key.undiscounted_minor) if key.undiscounted_minor and itemized else "",
             "tax": _tax(self._event, ticket_type, key, self._language) if itemized else "",
@@ -538,7 +540,7 @@ class TicketLines:
             "ticketed": key.shows_code,
             "has_qr": key.shows_code and self._has_qr_codes,
             "extended": key.has_addons,
-            "has_spot": key.has_seat,
+            "has_seat": key.has_seat,
         }
         return self._texts.ticket(self._language, values)
 

@@ -617,7 +617,9 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
     shares = PaymentShareLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
     legacy = LegacyFailures(base.event_cache, base.submitter.gateway, shares, rebookings, purchases.submit)
-    test_mode_cleanup = TestModeCleanup(records, base.stores.practice, purchases.submit, base.ports.clock)
+    test_mode_cleanup = TestModeCleanup(
+        records, base.stores.test_provider, purchases.submit, base.ports.clock
+    )
     return OnlinePayments(
         base.ports,
         base.links,

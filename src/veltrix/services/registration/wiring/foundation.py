@@ -141,13 +141,15 @@ class Stores:
         self.payments = payment_records(ports.documents, signer, ports.entropy)
         self.announced_refunds = AnnouncedRefunds(self.payments, ports.clock)
         # The simulated payment provider of test mode.
-        self.practice = BuiltInTestProvider(ports.documents, ports.clock, ports.entropy, signer, base_url)
+        self.test_provider = BuiltInTestProvider(
+            ports.documents, ports.clock, ports.entropy, signer, base_url
+        )
         self.payment_accounts = AccountStore(
             ports.documents,
             ports.clock,
             ports.entropy,
             signer,
-            {**externals.payment_providers, TEST_MODE_PROVIDER: self.practice},
+            {**externals.payment_providers, TEST_MODE_PROVIDER: self.test_provider},
         )
         self.unaccounted = UnaccountedStore(ports.documents, ports.queries, signer, ports.entropy)
         self.answer_files = AnswerFileStore(ports, signer)

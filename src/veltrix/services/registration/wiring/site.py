@@ -117,11 +117,11 @@ def site_handlers(
     invitations = features.registrations.invitation_links
     companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
     passes = _pass_part(base, features, pages)
-    # The keys are template variables: `card` is a pass, and `together` a multi-date booking.
+    # The keys are template variables. `together` is a multi-date booking.
     section_loaders: dict[str, SectionLoader] = {
-        "card": passes.pass_section,
+        "own_pass": passes.pass_section,
         "gift_withdrawal": passes.gift_withdrawal,
-        "of_card": passes.pass_link_for_visit,
+        "visit_pass": passes.pass_link_for_visit,
         "other_dates": rebooking.rebooking_section,
         "money_back": rebooking.refund_section,
         "together": BookingSection(
@@ -282,7 +282,7 @@ def _registration_pages(
             pay_pages,
             payments,
         ),
-        SimulatedCheckoutPages(pages, base.stores.practice),
+        SimulatedCheckoutPages(pages, base.stores.test_provider),
         InvoicePages(pages, actions, renderer, features.invoices),
     ]
 

@@ -244,7 +244,7 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
         )
         accounts = platform.service.foundation.stores.refund_accounts
         await accounts.save_entered(
-            "acme", order_of(stored), stored.box.key_id, entered, now_ms=1
+            "acme", order_of(stored), stored.payload.key_id, entered, now_ms=1
         )  # a racing write
         assert (await platform.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await refund_client.pending_refunds())[0][2] == IBAN

@@ -230,7 +230,7 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     """The new holder's account is only for their own money. The payer can enter another one."""
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await order_by_transfer(platform, refund_client.event, "Ada", seats=2)
+        ada = await order_by_transfer(platform, refund_client.event, "Ada", tickets=2)
         await refund_client.import_transfer(ada, IBAN, euros=50)
         path = f"/v1/registrations/{ada['id']}"
         await platform.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})

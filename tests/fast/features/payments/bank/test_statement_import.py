@@ -36,10 +36,10 @@ async def platform():
         yield started
 
 
-async def create_order(platform, name="Ada", seats=2):
+async def create_order(platform, name="Ada", tickets=2):
     """Return an unpaid registration for a new event, at 25 euros a ticket, and its payment reference."""
     event = await platform.open_event(**TRANSFER_PAYMENT, slug=f"event-{name.lower()}")
-    registration = await order_by_transfer(platform, event, name, seats)
+    registration = await order_by_transfer(platform, event, name, tickets)
     return registration, registration["payment"]["reference"]
 
 
@@ -245,7 +245,7 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
 async def test_old_reference_matches_after_two_rebookings(platform, sent_to):
     """`sent_to` is the index of the event for which the statement is imported, or None for all events."""
     _, events = await create_rebookable_series(platform, **PRICED)
-    first = await order_by_transfer(platform, events[0], "Ada", seats=2)
+    first = await order_by_transfer(platform, events[0], "Ada", tickets=2)
     rows = [f"2031-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
     importer = StatementImporter(platform, "" if sent_to is None else events[sent_to])
     assert await StatementImporter(platform).results(rows[0]) == ["recorded"]
@@ -304,9 +304,9 @@ async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(platfo
 
 async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(platform):
     """If a file has no currency column, each row takes the currency of its reference's event."""
-    categories = [{"key": "std", "title": "Seat", "price": {"amount_minor": 2500, "currency": "CHF"}}]
+    ticket_types = [{"key": "std", "title": "Seat", "price": {"amount_minor": 2500, "currency": "CHF"}}]
     swiss = await order_by_transfer(
-        platform, await platform.open_event(**TRANSFER_PAYMENT, categories=categories), "Urs"
+        platform, await platform.open_event(**TRANSFER_PAYMENT, categories=ticket_types), "Urs"
     )
     ada, ada_reference = await create_order(platform)
     importer = StatementImporter(platform)

@@ -96,7 +96,7 @@ async def test_payment_ids_match_release_0_7(event_importer):
 
 @pytest.mark.parametrize(
     # `before` and `after` list the payers of the rows that are imported before and after the upgrade.
-    ("seats", "before", "after", "results"),
+    ("tickets", "before", "after", "results"),
     [
         (1, [ADA], [ADA], ["known"]),
         (2, [ADA, BOB], [BOB, ADA], ["known", "known"]),
@@ -106,12 +106,12 @@ async def test_payment_ids_match_release_0_7(event_importer):
     ],
 )
 async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
-    event_importer, seats, before, after, results
+    event_importer, tickets, before, after, results
 ):
     """A row is recognized if nothing is due, the account matches, and the file has no additional rows like
     it.
     """
-    ada = await order_by_transfer(event_importer.platform, event_importer.event, "Ada", seats)
+    ada = await order_by_transfer(event_importer.platform, event_importer.event, "Ada", tickets)
     row = f"2031-04-20,25.00,{{}},{ada['payment']['reference']}"
     await event_importer.results(*map(row.format, before))
     await downgrade_records_to_0_7(event_importer.platform)
@@ -161,7 +161,7 @@ async def test_answered_questions_of_0_7_stay_answered(
     """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
     platform = event_importer.platform
     row = "2031-04-20,25.00,Ada,,ticket"
-    await order_by_transfer(platform, event_importer.event, "Ada", seats=2)
+    await order_by_transfer(platform, event_importer.event, "Ada", tickets=2)
     await event_importer.results(row)
     await downgrade_records_to_0_7(platform)
     await event_importer.answer((await event_importer.questions())[0], action)

@@ -25,7 +25,7 @@ from veltrix.foundation.spreadsheets.file_overview import FileOverview
 
 EVENT = "evt_" + "a" * 32
 ADA_REFERENCE, BOB_REFERENCE = (
-    payment_reference(SimpleNamespace(event=EVENT, seats=[SimpleNamespace(number=number)], former_holders=()))
+    payment_reference(SimpleNamespace(event=EVENT, items=[SimpleNamespace(number=number)], former_holders=()))
     for number in (1, 2)
 )
 
@@ -173,7 +173,7 @@ def test_references_to_all_events_are_found():
         if (first := by_key.setdefault(event_key(twin), twin)) != twin:
             break
     reference = payment_reference(
-        SimpleNamespace(event=twin, seats=[SimpleNamespace(number=7)], former_holders=())
+        SimpleNamespace(event=twin, items=[SimpleNamespace(number=7)], former_holders=())
     )
     events = dict.fromkeys([EVENT, twin, *by_key.values()], "EUR")
     (row,) = payments(camt(f"{ADA_REFERENCE} {reference} {BOB_REFERENCE}"), events=events)

@@ -166,7 +166,7 @@ async def test_erasure_removes_payer_and_text_from_a_question(payments_client: E
 async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(
     payments_client: EventPaymentsClient,
 ):
-    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada", seats=2)
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada", tickets=2)
     path = f"/v1/registrations/{ada['id']}/transfer"
     gift = {"seat": ada["seats"][1]["number"], "contact": {"name": "Cleo", "email": "cleo@example.org"}}
     response = await payments_client.platform.organizer.post(path, json=gift)
@@ -200,7 +200,7 @@ async def test_one_transfer_for_two_events_is_recorded_in_parts(payments_client:
         payments_client.platform, await payments_client.platform.open_event(**TRANSFER_PAYMENT, slug="spring")
     )
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
-    bo = await order_by_transfer(payments_client.platform, other.event, "Bo", seats=2)
+    bo = await order_by_transfer(payments_client.platform, other.event, "Bo", tickets=2)
     for event_client, registration, owed_minor in ((payments_client, ada, 2500), (other, bo, 5000)):
         await event_client.import_statement(
             f"{ada['payment']['reference']} {bo['payment']['reference']};75,00"

@@ -34,7 +34,7 @@ async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
         # The second account received €100 long before it was connected.
         shop.double.record_transaction("charge", 10_000)
         shop.double.balance_transactions[0].at_s = 1
-        await shop.buy("Bo", seats=2)
+        await shop.buy("Bo", tickets=2)
         await shop.cancel(ada)
         first_provider.refund_in_dashboard(session=ada.page, amount=100)  # €1 more for Ada
         # Deliver the webhooks of both accounts, and let background work finish.
@@ -236,6 +236,6 @@ async def test_real_money_is_refunded_as_real_money(rules, to_test_card, by_tran
         ada = await shop.pay(await shop.check_out(Buyer(order["registration"]["id"], order["link"])))
         await shop.post(f"/v1/registrations/{ada.id}/seats", category="std")
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, source="transfer")
-        await shop.cancel(ada, last_seat=True)
+        await shop.cancel(ada, last_ticket=True)
         owed = (await shop.get(f"/v1/events/{shop.event}/transfer-refunds"))["items"]
         assert (shop.refunds(ada), [refund["amount_minor"] for refund in owed]) == (to_test_card, by_transfer)

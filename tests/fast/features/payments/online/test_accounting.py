@@ -9,13 +9,13 @@ from __future__ import annotations
 import csv
 import io
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import msgspec
 import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.platform import new_idempotency_key, order_body, running_platform
+from veltrix.domain.values import replace
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState, ProviderRefund, RefundOrder, RefundState
 

@@ -26,7 +26,7 @@ HOLD_OVER_S = 5 * 60 + 10
 async def outdated_checkout(shop):
     """Return a buyer who opened a checkout for two tickets and then cancelled one."""
     buyer = await shop.check_out(await shop.order("Ada", 2))
-    await shop.cancel(buyer, last_seat=True)
+    await shop.cancel(buyer, last_ticket=True)
     return buyer
 
 
@@ -129,7 +129,7 @@ async def test_second_equal_refund_waits_an_hour_without_polling():
     """Mollie rejects a refund of the same amount within an hour as a duplicate."""
     async with restorable_shop("mollie") as shop:
         ada = await shop.buy("Ada", 2)
-        await shop.cancel(ada, last_seat=True)
+        await shop.cancel(ada, last_ticket=True)
         await shop.cancel(ada)
         await asyncio.sleep(120)
         requests = len(shop.double.received_requests)

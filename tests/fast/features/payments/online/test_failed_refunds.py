@@ -58,9 +58,9 @@ class Purchase:
         self.problems_path = f"/v1/events/{events[0]}/online-payment-problems"
         self.page = provider.page_of(payment)
 
-    async def refund_ticket(self, seat=2):
+    async def refund_ticket(self, ticket_number=2):
         """Cancel a ticket and wait until the provider accepts its refund."""
-        assert (await cancel_as_attendee(self.platform, self.link, seat)).is_success
+        assert (await cancel_as_attendee(self.platform, self.link, ticket_number)).is_success
         await wait_for_refund_state(self.platform, self.events[0], f"{self.payment}-1", "on_its_way", "done")
 
     async def fail_refund(self):
@@ -111,12 +111,12 @@ class Purchase:
 
 
 @asynccontextmanager
-async def paid_purchase(rules, seats=2, *, series=False, **changes):
+async def paid_purchase(rules, tickets=2, *, series=False, **changes):
     terms = TERMS | changes
     async with online_shop(rules_version=rules, **terms) as (platform, provider, event):
         events = (await create_rebookable_series(platform, **terms))[1] if series else [event]
         purchase = Purchase(
-            platform, provider, events, *await buy_online(platform, provider, events[0], "Ada", seats)
+            platform, provider, events, *await buy_online(platform, provider, events[0], "Ada", tickets)
         )
         await purchase.wait_for_worker()  # the worker stores the payment after the registration is confirmed
         yield purchase
@@ -144,7 +144,7 @@ async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypat
     async with paid_purchase(rules) as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", reject)
-            await cancel_as_attendee(ada.platform, ada.link, seat=2)
+            await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
             assert await eventually(ada.owed_amounts) == [4000]
         for amount_minor, owed_minor in ((1000, 3000), (3000, 0)):
             await ada.post("refunds", {"payment": ada.payment, "amount_minor": amount_minor})
@@ -233,7 +233,7 @@ async def test_a_failed_refund_of_undecided_money_is_owed(rules):
     Requesting the refund is that decision.
     """
     async with paid_purchase(rules, refund_steps=[], returning=True) as ada:
-        await cancel_as_attendee(ada.platform, ada.link, seat=2)
+        await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
         await ada.fail_refund()
         await ada.wait_for_worker()
@@ -282,7 +282,7 @@ async def test_only_what_is_owed_counts_as_returned_in_another_way():
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
         await ada.fail_refund()
         await ada.wait_for_worker()
-        await cancel_as_attendee(ada.platform, ada.link, seat=2)
+        await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-2", "on_its_way", "done")
         ada.provider.fail_refund([*ada.page.refunds][-1])
         await ada.wait_for_worker()
@@ -317,10 +317,10 @@ async def test_payment_for_released_or_cancelled_tickets_is_refunded_automatical
 async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_refunded(rules):
     """Rules 10 assign part of the payment to the new holder even after the cancellation."""
     async with online_shop(rules_version=rules) as (platform, provider, event):
-        registration, link = await create_held_order(platform, event, seats=2)
+        registration, link = await create_held_order(platform, event, tickets=2)
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        ticket_number = (await platform.ledger.registration(registration)).seats[1].number
+        ticket_number = (await platform.ledger.registration(registration)).items[1].number
         transferred = await platform.organizer.post(
             f"/v1/registrations/{registration}/transfer", json=BO | {"seat": ticket_number}
         )
@@ -353,7 +353,7 @@ async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, upgrade_
 @both_rules
 async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules):
     """If the new registration is cancelled too, a new refund is sent."""
-    async with paid_purchase(rules, seats=1, series=True) as ada:
+    async with paid_purchase(rules, tickets=1, series=True) as ada:
         await ada.platform.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
         await ada.post("money-returns", {})
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
@@ -372,8 +372,8 @@ async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
     async with paid_purchase(NEWEST_RULES, series=True) as ada:
         platform, provider = ada.platform, ada.provider
 
-        async def buy_meal(link, seat):
-            await ada.post("addons", {"seat": seat, "category": "meal"}, link)
+        async def buy_meal(link, ticket_number):
+            await ada.post("addons", {"seat": ticket_number, "category": "meal"}, link)
             payment = (await start_online_payment(platform, link))["id"]
             provider.pay(payment)
             await platform.public.get(f"/r/{link}/paid")
@@ -384,7 +384,9 @@ async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
         link = platform.signer.link(ada.registration, holder=2)
         bos_meal = await buy_meal(link, 2)
         new = await platform.ledger.registration((await ada.rebook(link))["registration"])
-        (meal,) = [seat for seat in new.seats if seat.addon and seat.addon.ticket == new.tickets()[1].number]
+        (meal,) = [
+            ticket for ticket in new.items if ticket.addon and ticket.addon.ticket == new.tickets()[1].number
+        ]
         await cancel_as_attendee(platform, platform.signer.link(new.id, new.holder), meal.number)
         await wait_for_refund(provider, bos_meal, 1500)
         assert (ada.page.refunded_minor, provider.page_of(adas_meal).refunded_minor) == (0, 0)
@@ -478,7 +480,7 @@ async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
     async with paid_purchase(10) as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", unavailable)
-            await cancel_as_attendee(ada.platform, ada.link, seat=2)
+            await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
 
             async def is_deducted():
                 return await ada.balance() == (4000, 0)

@@ -262,7 +262,7 @@ async def test_payment_is_refused_without_a_valid_account():
 async def test_refund_of_a_transferred_ticket_goes_to_the_original_payment():
     """Changing from the €99 VIP ticket to the €25 standard ticket refunds €74."""
     async with online_shop() as (platform, provider, event):
-        buyer, link = await create_held_order(platform, event, category="vip")
+        buyer, link = await create_held_order(platform, event, ticket_type="vip")
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
         await send_payment_webhook(platform, payment)
@@ -295,13 +295,13 @@ async def test_refund_of_a_transferred_ticket_goes_to_the_original_payment():
 async def test_remaining_ticket_is_refunded_in_full_after_a_transfer():
     refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
     async with online_shop(**refund_terms) as (platform, provider, event):
-        buyer, link = await create_held_order(platform, event, seats=2)
+        buyer, link = await create_held_order(platform, event, tickets=2)
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
         await send_payment_webhook(platform, payment)
         await wait_for_status(platform, buyer, "confirmed")
-        seats = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
-        transfer = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
+        tickets = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
+        transfer = {"seat": tickets[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
         assert (
             await platform.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
         ).is_success
@@ -310,7 +310,7 @@ async def test_remaining_ticket_is_refunded_in_full_after_a_transfer():
         async def refunded_minor():
             return provider.page_of(payment).refunded_minor
 
-        assert await eventually(refunded_minor) == seats[1]["price"]["amount_minor"]
+        assert await eventually(refunded_minor) == tickets[1]["price"]["amount_minor"]
 
 
 async def test_failed_refund_is_explained_and_stays_dismissed_after_a_dispute():
@@ -554,8 +554,10 @@ async def test_transfer_offer_discloses_a_test_mode_ticket():
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         _, link, _ = await buy_in_test_mode(platform, await platform.open_event(payment={"online": {}}))
-        seat = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0]
-        offer = await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat["number"]})
+        ticket = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0]
+        offer = await platform.public.post(
+            f"/v1/registrations/{link}/offers", json={"seat": ticket["number"]}
+        )
         assert offer.is_success, offer.text
         page = await platform.public.get(offer.json()["url"].partition("//")[2].partition("/")[2])
         assert "test tickets aren’t valid at the door" in page.text

@@ -66,12 +66,12 @@ async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(transfer_al
         first_refund = await refund_part(platform, registration, payment, 100)
         await wait_for_refund_state(platform, event, first_refund, "on_its_way", "done")
         assert series_mails(platform) == [], "the regular refund notice is enough"
-        seats = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
+        tickets = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
         ]
         path = f"/v1/registrations/{registration}/transfer"
-        seat = seats[0]["number"]
-        response = await platform.organizer.post(path, json=BO if transfer_all else BO | {"seat": seat})
+        ticket = tickets[0]["number"]
+        response = await platform.organizer.post(path, json=BO if transfer_all else BO | {"seat": ticket})
         assert response.status_code == 200, response.text
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
@@ -107,11 +107,11 @@ async def test_payers_page_shows_the_refund_without_naming_the_holder():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         page = f"/r/{link}?lang=en"
-        (seat,) = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
-            "seats"
-        ]
+        (ticket,) = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()[
+            "registration"
+        ]["seats"]
         response = await platform.organizer.post(
-            f"/v1/registrations/{registration}/transfer", json=BO | {"seat": seat["number"]}
+            f"/v1/registrations/{registration}/transfer", json=BO | {"seat": ticket["number"]}
         )
         assert response.status_code == 200, response.text
         assert "You get back" not in (await platform.public.get(page)).text
@@ -137,7 +137,7 @@ async def transfer_and_buy_dinner(platform, provider, event):
     base = platform.service.foundation
     stored = await base.ports.queries.registration(registration)
     link = base.signer.link(stored.id, stored.holder)
-    body = {"seat": stored.seats[0].number, "category": "dinner"}
+    body = {"seat": stored.items[0].number, "category": "dinner"}
     chosen = await platform.public.post(f"/v1/registrations/{link}/addons", json=body)
     assert chosen.is_success, chosen.text
     bo_payment = (await start_online_payment(platform, link))["id"]
@@ -209,14 +209,14 @@ async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, ru
         path = f"/v1/registrations/{registration}"
         provider.pay(payment)
         await platform.public.get(f"/r/{link}/paid")
-        (seat,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
+        (ticket,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
         refunds = platform.service.features.online_payments.refunds
         submit = refunds._submit
 
         async def submit_after_money_moved(*command):
             monkeypatch.setattr(refunds, "_submit", submit)
             if rules == 10:
-                await platform.organizer.post(f"{path}/transfer", json=BO | {"seat": seat["number"]})
+                await platform.organizer.post(f"{path}/transfer", json=BO | {"seat": ticket["number"]})
             else:
                 await platform.organizer.post(f"{path}/payments", json={"amount_minor": -2500})
             return await submit(*command)
@@ -290,9 +290,9 @@ async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(transfer
         event = await platform.open_event(payment={"online": {}})
         registration, _, _ = await buy_in_test_mode(platform, event)
         view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        seat = {} if transfer_all else {"seat": view["seats"][0]["number"]}
+        ticket = {} if transfer_all else {"seat": view["seats"][0]["number"]}
         path = f"/v1/registrations/{registration}/transfer"
-        assert (await platform.organizer.post(path, json=BO | seat)).is_success
+        assert (await platform.organizer.post(path, json=BO | ticket)).is_success
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
         payment = view["payment"]["money"][0]["reference"]

@@ -208,7 +208,7 @@ async def test_a_refund_that_mollie_postpones_is_not_counted_and_ends_with_a_dis
     """Mollie accepts a second refund of the same amount only after an hour."""
     async with restorable_shop("mollie") as shop:
         ada = await shop.buy("Ada", 2)
-        await shop.cancel(ada, last_seat=True)
+        await shop.cancel(ada, last_ticket=True)
         await shop.cancel(ada)
         sums = await payment_totals(shop)
         assert (sums["refunded_minor"], sums["waiting_minor"]) == (2000, 2000)
@@ -329,7 +329,7 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
             assert (await payment_totals(shop))["refunded_minor"] == 7500
             assert "2 online payments or refunds are unaccounted for" in await shop.console()
         shop.double.notices.clear()
-        await shop.cancel(ada, last_seat=True)
+        await shop.cancel(ada, last_ticket=True)
         await shop.cancel(bo)
         assert (shop.refunds(ada), shop.refunds(bo)) == ([2500], [5000])
         assert [await shop.balance(buyer) for buyer in (ada, bo)] == [("confirmed", 2500), ("cancelled", 0)]

@@ -111,7 +111,7 @@ async def test_records_that_are_older_than_the_log_are_completed(rules_version):
         dan = await shop.check_out(await shop.order("Dan"))
         eve = await shop.check_out(await shop.order("Eve"))
         await shop.cancel(ada)
-        await shop.cancel(cleo, last_seat=True)
+        await shop.cancel(cleo, last_ticket=True)
         shop.reachable = False
         await shop.cancel(bo)
         shop.reachable = True
@@ -458,8 +458,8 @@ async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_versi
         assert [item["registration"] for item in await shop.unaccounted()] == [ada.id]
         shop.double.refund_in_dashboard(bo.page, 1500)
         shop.double.notices.clear()
-        await shop.cancel(ada, last_seat=True)
-        await shop.cancel(bo, last_seat=True)
+        await shop.cancel(ada, last_ticket=True)
+        await shop.cancel(bo, last_ticket=True)
         assert (shop.refunds(ada), shop.refunds(bo)) == ([2000], [1500, 500])
         assert [await shop.balance(buyer) for buyer in (ada, bo)] == [("confirmed", 3000)] * 2
         assert await shop.unaccounted() == []

@@ -167,7 +167,7 @@ async def test_pending_request_streams_its_position_and_then_its_decision():
 async def test_a_refusal_is_streamed_as_its_problem():
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
-        response = await platform.register(event, order_body(seats=11), prefer="respond-async")
+        response = await platform.register(event, order_body(tickets=11), prefer="respond-async")
         watcher = StreamClient(platform, f"{response.headers['location']}/stream")
         await watcher.task
         assert watcher.events[-1][2]["refusal"] == "party_too_large"

@@ -29,12 +29,12 @@ async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets(
         _, events = await three_dates(
             platform, pools=YOGA["pools"], categories=[STANDARD, MASSAGE], programme=programme
         )
-        seat = {
+        ticket = {
             "category": "std",
             "slot": "entry/2",
             "timed_addons": [{"category": "massage", "slot": "massage/3"}],
         }
-        body = booking_body([], dates=[{"event": event, "seats": [seat]} for event in events])
+        body = booking_body([], dates=[{"event": event, "seats": [ticket]} for event in events])
         links = [date["link"] for date in (await book(platform, body)).json()["dates"]]
         ((_, mail),) = mails(platform)
         for text in bodies(mail):

@@ -161,7 +161,7 @@ async def test_previously_retained_fee_is_excluded_from_the_refund():
         page_path, ids, _, _ = await book_and_pay(platform, 300, seats="2")
         first_path = f"/v1/registrations/{ids[0]}"
         ticket_number = (
-            (await platform.service.foundation.ports.queries.registration(ids[0])).seats[-1].number
+            (await platform.service.foundation.ports.queries.registration(ids[0])).items[-1].number
         )
         for path, body in (
             ("cancel", {"seat": ticket_number}),

@@ -113,7 +113,7 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/cancel", json={})
         bo_link = await transfer_to_bo(platform, ids[3])
         mail_count = len(mails(platform))
-        old_encryption_key = (await platform.ledger.registration(ids[2])).box.key_id
+        old_encryption_key = (await platform.ledger.registration(ids[2])).payload.key_id
         link = await correct_email(platform, ids[1])
         assert await addresses(platform, ids) == [
             CORRECT_EMAIL,

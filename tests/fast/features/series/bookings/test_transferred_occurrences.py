@@ -32,7 +32,7 @@ async def transfer(platform, ids, index, *, whole):
 
     If `whole` is true, the registration changes its holder. Otherwise the ticket moves to a new registration.
     """
-    ticket_number = (await platform.ledger.registration(ids[index])).seats[0].number
+    ticket_number = (await platform.ledger.registration(ids[index])).items[0].number
     body = {"contact": order_body("Bo")["contact"]} | ({} if whole else {"seat": ticket_number})
     assert (await platform.organizer.post(f"/v1/registrations/{ids[index]}/transfer", json=body)).is_success
     return [*ids[:index], ids[index] if whole else received_id(ids[index], ticket_number), *ids[index + 1 :]]

@@ -136,8 +136,8 @@ async def test_a_sale_that_ended_before_the_update_resumes_with_todays_settings(
         await wait_for_series(platform, series)
 
         def as_synced_by_1_1_0(stored):
-            stored.card_model.tickets["std"]["tax_percent"] = 7
-            stored.card_model.fields["payment"] = stored.template["payment"] | {"at_door": False}
+            stored.pass_settings.tickets["std"]["tax_percent"] = 7
+            stored.pass_settings.fields["payment"] = stored.template["payment"] | {"at_door": False}
             return stored
 
         store = SeriesStore(platform.externals.ports, platform.signer)

@@ -98,7 +98,8 @@ async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none
         await paid_order(platform, sale, "Bo", 1, unlocked_pass_type)
         for pass_type in locked_pass_types:
             assert (
-                "access_code_required" in (await platform.register(sale, order_body(category=pass_type))).text
+                "access_code_required"
+                in (await platform.register(sale, order_body(ticket_type=pass_type))).text
             )
             link = await paid_order(platform, sale, "Ada", 1, pass_type, access_code="member")
             assert (await fetch_registration(platform, link))["payment"]["total_minor"] == 3000

@@ -346,7 +346,7 @@ async def test_cancelling_all_dates_notifies_holders_and_stops_pass_sales():
             assert "No further dates are planned" in (await platform.public.get(page)).text
         form = {"key": new_idempotency_key(), "name": "Bo", "email": "bo@example.org"}
         assert (await platform.public.post(f"/e/{sale}", data=form)).status_code == 409
-        refused = await platform.register(sale, order_body("Bo", category="visits-3"))
+        refused = await platform.register(sale, order_body("Bo", ticket_type="visits-3"))
         assert refused.status_code == 409, refused.text
 
 
@@ -385,7 +385,7 @@ async def test_pass_shows_availability_only_for_its_ticket_type():
         assert " · Reduced" in page
         assert "1 left" in page
         assert "15 left" not in page
-        assert (await platform.register(first, order_body("Bo", category="reduced"))).status_code == 201
+        assert (await platform.register(first, order_body("Bo", ticket_type="reduced"))).status_code == 201
         assert first not in (await platform.public.get(f"/r/{link}?lang=en")).text
 
 
@@ -411,7 +411,7 @@ async def test_pay_at_door_invoice_for_a_pass_names_no_day():
         _, sale = await create_pass_sale(platform)
         for invoice_fields in ({"invoice": {}}, {}):
             link = (
-                await platform.register(sale, order_body("Ada", category="visits-3") | invoice_fields)
+                await platform.register(sale, order_body("Ada", ticket_type="visits-3") | invoice_fields)
             ).json()["link"]
             invoices_path = f"/v1/registrations/{link}/invoices"
             view = (
@@ -462,7 +462,7 @@ async def test_test_mode_pass_says_that_it_cannot_book_dates():
         _, sale = await create_pass_sale(platform, payment={"online": {}})
         assert "pass can’t book dates." in (await platform.public.get(f"/e/{sale}?lang=en")).text
         (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-        link = (await platform.register(sale, order_body(category=offer["key"]))).json()["link"]
+        link = (await platform.register(sale, order_body(ticket_type=offer["key"]))).json()["link"]
         payment = (await start_online_payment(platform, link))["id"]
         assert (await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"})).is_redirect
         await platform.public.get(f"/r/{link}/paid")
@@ -573,7 +573,7 @@ async def test_pass_sale_inherits_series_changes_unless_edited_manually():
         series, sale = await create_pass_sale(platform, categories=evening_ticket_types(19, (500, 7)))
         first = (await dates_of(platform, series))[0]["event"]
         assert taxes(await sale_of(platform, series)) == (19, (750, 7))
-        buyer = order_body("Ada", category="visits-3")
+        buyer = order_body("Ada", ticket_type="visits-3")
         ada = (await platform.register(sale, buyer)).json()["registration"]["id"]
         await platform.organizer.post(
             f"/v1/registrations/{ada}/payments", json={"amount_minor": 3000, "source": "by_hand"}

@@ -10,9 +10,9 @@ async def test_unpaid_pass_refusal_mentions_payment_and_not_check_in():
         await platform.wait_for_rules_adoption()
         series, sale = await create_pass_sale(platform, payment=TRANSFER_PAYMENT["payment"])
         (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-        link = (await platform.register(sale, order_body(category=offer["key"], payment="transfer"))).json()[
-            "link"
-        ]
+        link = (
+            await platform.register(sale, order_body(ticket_type=offer["key"], payment="transfer"))
+        ).json()["link"]
         occurrence = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"][0]["event"]
         refusal = (await book(platform, link, occurrence)).json()
         assert refusal["type"].endswith("not_confirmed")

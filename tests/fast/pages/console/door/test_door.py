@@ -284,8 +284,8 @@ async def test_helpers_find_people_by_their_address():
 
         assert await search("ada@EXAMPLE") == [registration["id"]]
         assert len(await search("example.org")) == 2
-        seats = [{"category": "std"}, {"category": "std", "attendee": {"name": "Léa Martin"}}]
-        party = (await platform.register(event, order_body("Jonas") | {"seats": seats})).json()
+        tickets = [{"category": "std"}, {"category": "std", "attendee": {"name": "Léa Martin"}}]
+        party = (await platform.register(event, order_body("Jonas") | {"seats": tickets})).json()
         number = party["registration"]["seats"][0]["number"]
         link = f"/v1/registrations/{party['link']}"
         assert (await platform.public.post(f"{link}/cancel", json={"seat": number})).is_success

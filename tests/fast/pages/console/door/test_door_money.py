@@ -206,9 +206,14 @@ async def test_door_sale_to_a_group_spans_price_steps_up_to_capacity():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=pools, categories=steps, payment={"at_door": True})
         phone, _ = await sign_in_phone(platform, sign_in, event)
-        seats = (await phone.get(f"/door/{event}/settings")).json()["sale"][0]["seats"]
-        assert [seat["price_minor"] for seat in seats] == [1500, 2000, 2000]
-        sale = {"category": "early", "count": 3, "scan_id": "1", "steps": [seat["key"] for seat in seats]}
+        tickets = (await phone.get(f"/door/{event}/settings")).json()["sale"][0]["seats"]
+        assert [ticket["price_minor"] for ticket in tickets] == [1500, 2000, 2000]
+        sale = {
+            "category": "early",
+            "count": 3,
+            "scan_id": "1",
+            "steps": [ticket["key"] for ticket in tickets],
+        }
         for body, result in (sale, "in"), (sale | {"undo": True}, "out"):
             assert (await phone.post(f"/door/{event}/sales", json=body)).json()["result"] == result
         cashier = Browser(phone)

@@ -93,7 +93,7 @@ async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
 
 async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
     """Other tickets are neither sold, released nor refunded."""
-    categories = [
+    ticket_types = [
         make_ticket_type("std"),
         make_ticket_type("child"),
         make_ticket_type("clay", addon_to=["std"], pools=["clay"]),
@@ -102,7 +102,7 @@ async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
     lists = [{"key": "main"}, {"key": "room", "categories": ["clay"]}]
     async with running_console() as (platform, _, _):
         event, main_cashier = await open_box_office(
-            platform, pools=pools, categories=categories, check_in_lists=lists
+            platform, pools=pools, categories=ticket_types, check_in_lists=lists
         )
         helper = await Cashier.join(platform, event, lists=["room"])
         assert await helper.offered_ticket_types() == ["std", "clay"]
@@ -117,14 +117,14 @@ async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
 
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_single_day_link_refunds_but_no_longer_sells_after_day_is_cancelled():
-    categories = [
+    ticket_types = [
         make_ticket_type("fri", days=["day-1"]),
         make_ticket_type("sat", days=["day-2"]),
         make_ticket_type("all"),
     ]
     times = {"starts_at": DAYS["starts_at"], "ends_at": "2031-04-06T22:00", "days": DAYS}
     async with running_console() as (platform, _, _):
-        event, main_cashier = await open_box_office(platform, categories=categories, **times)
+        event, main_cashier = await open_box_office(platform, categories=ticket_types, **times)
         helper = await Cashier.join(platform, event, lists=["day-2"])
         assert await helper.offered_ticket_types() == ["sat", "all"]
         (_, friday), (_, saturday) = await main_cashier.sell("fri"), await helper.sell("sat")
@@ -146,13 +146,16 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
 
     Version 12 of the business rules also keeps selling ticket types that were taken off sale.
     """
-    categories = [
+    ticket_types = [
         make_ticket_type("std"),
         make_ticket_type("dinner"),
         make_ticket_type("presale", closes_at="2020-01-01T00:00:00Z"),
     ]
     async with running_console(rules_version=rules) as (platform, _, sign_in):
-        (event, main_cashier), staff = await open_box_office(platform, categories=categories), await sign_in()
+        (event, main_cashier), staff = (
+            await open_box_office(platform, categories=ticket_types),
+            await sign_in(),
+        )
         for key, action, is_sold in (
             ("dinner", "off", rules == 12),
             ("std", "off", rules == 12),
@@ -173,13 +176,13 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
 
 async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
     """Such workshops share a ticket type and differ only in their time slots."""
-    categories = [make_ticket_type("std"), make_ticket_type("class", addon_to=["std"])]
+    ticket_types = [make_ticket_type("std"), make_ticket_type("class", addon_to=["std"])]
     slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["class"]}
     programme = [{"time": "14:00", "title": key, "slots": slots | {"key": key}} for key in ("fiddle", "harp")]
     times = {"starts_at": DAYS["starts_at"], "ends_at": DAYS["ends_at"]}
     async with running_console() as (platform, _, _):
         event, main_cashier = await open_box_office(
-            platform, categories=categories, programme=programme, **times
+            platform, categories=ticket_types, programme=programme, **times
         )
         helper = await Cashier.join(platform, event, lists=["fiddle"])
         assert await helper.offered_ticket_types() == ["std", "class"]

@@ -53,7 +53,7 @@ async def test_a_course_is_one_event_with_one_price():
             assert expected in page
         for listed in (await ada.open("/console"), (await platform.public.get("/e/acme")).text):
             assert "8 Thursdays from 16 January 2031" in normalize_text(listed)
-        link = (await platform.register(event, order_body(category="ticket"))).json()["link"]
+        link = (await platform.register(event, order_body(ticket_type="ticket"))).json()["link"]
         assert "Thu 16 Jan 2031, 18:00" in normalize_text(
             (await platform.public.get(f"/r/{link}/tickets")).text
         )
@@ -83,7 +83,7 @@ async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await create_course(platform, ada)
-        created = (await platform.register(event, order_body(category="ticket"))).json()
+        created = (await platform.register(event, order_body(ticket_type="ticket"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 18000})).is_success
         assert "1 person gets an e-mail" in await ada.open(f"/console/events/{event}/days/day-2/move")
@@ -141,28 +141,28 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
 
 async def test_ticket_type_change_previews_price_without_refunded_day():
     prices = {"std": 18_000, "reduced": 12_000, "plus": 24_000}
-    categories = [{"key": key, "price": {"amount_minor": minor}} for key, minor in prices.items()]
+    ticket_types = [{"key": key, "price": {"amount_minor": minor}} for key, minor in prices.items()]
     times = {"starts_at": "2031-03-13T18:00", "ends_at": "2031-03-13T20:00"}
     course = times | {"ends_at": "2031-05-01T20:00", "days": times | {"rule": "FREQ=WEEKLY;COUNT=8"}}
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**course, categories=categories, payment={"at_door": True})
+        event = await platform.open_event(**course, categories=ticket_types, payment={"at_door": True})
         order = (await platform.register(event)).json()["registration"]["id"]
         await platform.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
 
         async def is_reduced():
-            return (await platform.ledger.registration(order)).seats[0].price_minor == 15_750
+            return (await platform.ledger.registration(order)).items[0].price_minor == 15_750
 
         await eventually(is_reduced)
         await platform.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 15_750})
         ada = await sign_in()
         path = f"/console/events/{event}/people/{order}"
         await ada.open(path)
-        for category, expected in (
+        for ticket_type, expected in (
             ("reduced", "from €157.50 to €105. You need to refund €52.50."),
             ("plus", "from €157.50 to €210. That leaves €52.50 to pay."),
         ):
-            fields = ada.hidden_fields() | {"action": "move", "seat": "1", "category": category}
+            fields = ada.hidden_fields() | {"action": "move", "seat": "1", "category": ticket_type}
             assert expected in normalize_text((await ada.client.post(path, data=fields)).text)
 
 
@@ -235,7 +235,7 @@ async def test_payments_page_separates_decided_and_undecided_refunds():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await create_course(platform, ada)
-        created = (await platform.register(event, order_body(category="ticket"))).json()
+        created = (await platform.register(event, order_body(ticket_type="ticket"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 18000})
         await platform.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
@@ -272,7 +272,7 @@ async def test_cancelling_day_or_event_warns_if_sending_limit_delays_mail(tmp_pa
         path = f"/console/events/{event}"
         warning = "The last e-mail leaves on"
         for name in ("Bo", "Cy"):
-            await harness.platform.register(event, order_body(name, category="ticket"))
+            await harness.platform.register(event, order_body(name, ticket_type="ticket"))
         assert warning not in await ada.open(f"{path}/days/day-3/cancel")
         await harness.save(sending_limits={"per_day": 1})
         assert warning in await ada.open(f"{path}/days/day-3/cancel")

@@ -100,8 +100,8 @@ async def test_payment_period_of_winners_defaults_to_the_bank_transfer_period():
         await platform.wait_for_rules_adoption()
         price = {"amount_minor": 2_000, "currency": "EUR"}
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 9}
-        categories = [category | {"price": price} for category in EVENT["categories"]]
-        event = await platform.open_event(categories=categories, payment={"transfer": transfer})
+        ticket_types = [ticket_type | {"price": price} for ticket_type in EVENT["categories"]]
+        event = await platform.open_event(categories=ticket_types, payment={"transfer": transfer})
         ada, (typed, _) = await sign_in(), await in_hours(platform, event, 2)
         for days in {}, {"draw_payment_days": ""}:
             await ada.open(f"/console/events/{event}/settings/draw")
@@ -137,7 +137,7 @@ async def test_the_pages_follow_a_draw_through_its_phases():
         ada = await sign_in()
         base = f"/console/events/{draw.event}"
         entries = [await draw.enter(name) for name in ("Al", "Bo", "Cy")]
-        await draw.enter("Di", seats=2)
+        await draw.enter("Di", tickets=2)
         unverified = (await draw.request("Edna"))["registration"]
         assert "Entries 4 Tickets asked for 5 E-mail not confirmed 1" in page_text(await ada.open(base))
         people = page_text(await ada.open(f"{base}/people"))

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 from tests.support.console.browsing import running_console
 from tests.support.platform import order_body
 from tests.support.series.series import create_weekly_series
-from veltrix.foundation.schemas.events import PoolSeats, WindowOut
+from veltrix.foundation.schemas.events import WindowOut
+from veltrix.foundation.schemas.seat_counts import PoolSeats
 from veltrix.pages.console.common.sale_status import occupancy_of, sale_of
 
 NOW = datetime(2031, 3, 1, 12, tzinfo=UTC)
@@ -84,9 +85,12 @@ def stub_ticket_type(**fields):
 def test_sale_status_combines_windows_of_event_and_ticket_types():
     """Extras that do not admit a person are ignored."""
 
-    def sale(status="open", windows=(), categories=()):
+    def sale(status="open", windows=(), ticket_types=()):
         event = SimpleNamespace(
-            status=status, postponed_at=None, windows=windows, categories=categories or [stub_ticket_type()]
+            status=status,
+            postponed_at=None,
+            windows=windows,
+            ticket_types=ticket_types or [stub_ticket_type()],
         )
         return sale_of(event, NOW_MS)
 
@@ -99,7 +103,7 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
         stub_ticket_type(is_for_people=False),
         stub_ticket_type(closes_at=hours_from_now(1)),
     ]
-    assert sale(windows=planned, categories=later) == ("planned", NOW_MS + 5 * 3_600_000)
+    assert sale(windows=planned, ticket_types=later) == ("planned", NOW_MS + 5 * 3_600_000)
     assert sale(windows=[WindowOut(opens_at=None, closes_at=hours_from_now(-1))]) == ("over", 0)
 
 
@@ -111,8 +115,8 @@ def test_capacity_counts_each_seat_once():
         PoolSeats("dinner", capacity=30, taken=3, free=27),
     ]
 
-    def occupancy(*categories):
-        return occupancy_of(SimpleNamespace(categories=categories), SimpleNamespace(pools=pools))
+    def occupancy(*ticket_types):
+        return occupancy_of(SimpleNamespace(ticket_types=ticket_types), SimpleNamespace(pools=pools))
 
     assert occupancy(stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["all", "vip"])) == (5, 100)
     assert occupancy(stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["vip"])) == (7, 110)

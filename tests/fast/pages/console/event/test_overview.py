@@ -248,8 +248,8 @@ async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
 async def test_waitlist_figure_counts_people_rather_than_orders():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT, waitlist={"size": 9})
-        await platform.register(event, order_body("Ada", seats=3))
-        await platform.register(event, order_body("Bo", seats=2))
+        await platform.register(event, order_body("Ada", tickets=3))
+        await platform.register(event, order_body("Bo", tickets=2))
         assert "Waitlist 2 in 1 order" in page_text(await (await sign_in()).open(f"/console/events/{event}"))
 
 
@@ -262,7 +262,7 @@ async def test_early_bird_sales_count_under_their_regular_ticket_type():
     }
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT | {"categories": [early, regular]})
-        await platform.register(event, order_body(category="early"))
+        await platform.register(event, order_body(ticket_type="early"))
         text = page_text(await (await sign_in()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text
 

@@ -232,7 +232,7 @@ async def test_an_invoice_with_a_lost_key_is_not_called_expired():
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         await platform.vault.destroy(
-            [(await platform.ledger.registration(registration)).invoices[0].box.key_id]
+            [(await platform.ledger.registration(registration)).invoices[0].payload.key_id]
         )
         page = await member.open(f"/console/events/{event}/people/{registration}")
         assert "its encryption key is missing" in page

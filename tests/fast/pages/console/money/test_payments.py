@@ -227,11 +227,11 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
         assert "€5 is being refunded" in text
         assert "Payment refunded" in text
         stored = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        seat = stored["seats"][0]["number"]
+        ticket = stored["seats"][0]["number"]
         contact = {"name": "Bo", "email": "bo@example.org"}
         path = f"/v1/registrations/{registration}/transfer"
-        assert (await platform.organizer.post(path, json={"seat": seat, "contact": contact})).is_success
-        page = f"/console/events/{event}/people/{received_id(registration, seat)}"
+        assert (await platform.organizer.post(path, json={"seat": ticket, "contact": contact})).is_success
+        page = f"/console/events/{event}/people/{received_id(registration, ticket)}"
         text = await ada.open(page)
         assert "The refund goes to whoever bought it" in await refund_dialog(ada)
         assert "is being refunded" not in text, "the earlier refund belongs to the original order"

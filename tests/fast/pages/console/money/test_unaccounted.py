@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from tests.support.console.browsing import running_console
 from tests.support.payments.refunds import buy_online
 from tests.support.payments.shop import ONLINE_PAYMENT, create_held_order, eventually, wait_for_status
+from veltrix.domain.values import replace
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState
 

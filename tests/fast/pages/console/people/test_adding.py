@@ -63,12 +63,12 @@ async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
 
 async def test_an_order_with_an_amount_due_is_not_called_free():
     """Changing to a more expensive ticket makes the difference due."""
-    categories = [
+    ticket_types = [
         *PAID_EVENT["categories"],
         {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}},
     ]
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PAID_EVENT | {"categories": categories})
+        event = await platform.open_event(**PAID_EVENT | {"categories": ticket_types})
         member = await sign_in()
         await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, {"arrangement": "free"})
@@ -148,7 +148,7 @@ async def test_paid_flag_requires_an_organizer_and_a_free_seat():
             assert refused.json()["type"].endswith("organizers_only")
         refused = await platform.organizer.post(path, json=order_body(paid=True, arrangement="free"))
         assert refused.json()["errors"][0]["field"] == "/paid"
-        await platform.organizer.post(path, json=order_body(seats=3))
+        await platform.organizer.post(path, json=order_body(tickets=3))
         assert (
             (await platform.organizer.post(path, json=order_body("Bo", paid=True)))
             .json()["type"]
@@ -168,11 +168,11 @@ async def test_a_guest_who_has_paid_another_price_owes_nothing():
             assert (payment["total_minor"], payment["paid_minor"]) == total_and_paid
 
 
-async def create_course_with_first_day_cancelled(platform, categories):
+async def create_course_with_first_day_cancelled(platform, ticket_types):
     """Create a four-day course and cancel one day, which lowers the prorated price from €50 to €37.50."""
     days = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=DAILY;COUNT=4"}
     times = {"days": days, "starts_at": days["starts_at"], "ends_at": "2031-10-07T22:00"}
-    event = await platform.open_event(**PAID_EVENT | times | {"categories": categories, "prorated": True})
+    event = await platform.open_event(**PAID_EVENT | times | {"categories": ticket_types, "prorated": True})
     await platform.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={"refund": True})
     await asyncio.sleep(0.01)
     return event
@@ -194,8 +194,8 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
 
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
     async with running_console() as (platform, _, sign_in):
-        categories = [*PAID_EVENT["categories"], {"key": "opening", "days": ["day-1"]}]
-        event = await create_course_with_first_day_cancelled(platform, categories)
+        ticket_types = [*PAID_EVENT["categories"], {"key": "opening", "days": ["day-1"]}]
+        event = await create_course_with_first_day_cancelled(platform, ticket_types)
         member = await sign_in()
         assert 'value="opening"' not in await member.open(f"/console/events/{event}/add")
         order = await add_person(platform, member, event, {})

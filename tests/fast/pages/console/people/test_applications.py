@@ -65,7 +65,7 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
     """Applicants join the waitlist only when they are approved."""
     async with running_platform() as platform:
         event = await platform.open_event(**APPROVAL_EVENT)
-        await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", seats=3))
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", tickets=3))
         fields = await blank_form(platform, event) | {
             "name": "Ada",
             "email": "ada@example.org",
@@ -102,7 +102,7 @@ async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected)
         event = await platform.open_event(**APPROVAL_EVENT, waitlist=waitlist)
         member = await sign_in()
         await submit_applications(platform, event, "Ada")
-        await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", seats=3))
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", tickets=3))
         page = await member.open(f"/console/events/{event}/guests")
         assert expected in page
         assert ('name="approve"' in page) == bool(waitlist)
@@ -176,7 +176,7 @@ async def test_approval_can_be_enabled_per_event_and_per_ticket_type():
         await member.send({"needs_approval": "1", "approval_days": "3"})
         changed = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert (changed["needs_approval"], changed["approval_days"]) == (True, 3)
-        assert [category["needs_approval"] for category in changed["categories"]] == [False, True]
+        assert [ticket_type["needs_approval"] for ticket_type in changed["categories"]] == [False, True]
 
 
 async def test_a_copy_names_approval_only_if_the_event_has_it():
@@ -201,7 +201,7 @@ async def test_approved_applicant_cannot_change_names_or_address():
     """Answers can still be changed, and the organizer can correct the rest."""
     async with running_console() as (platform, _, _):
         event = await platform.open_event(**APPROVAL_EVENT)
-        body = order_body("Ada", seats=2)
+        body = order_body("Ada", tickets=2)
         body["seats"][1]["attendee"] = {"name": "Bob"}
         ada = (await platform.register(event, body)).json()
         link_path = f"/v1/registrations/{ada['link']}"

@@ -46,8 +46,12 @@ async def test_buyer_and_guest_with_own_address_are_erased_separately(names):
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         addresses = {name: f"{name.lower()}@example.org" for name in names}
-        seats = [{"category": "std", "attendee": {"name": name, "email": addresses[name]}} for name in names]
-        order = (await platform.register(event, order_body("Ada") | {"seats": seats})).json()["registration"]
+        tickets = [
+            {"category": "std", "attendee": {"name": name, "email": addresses[name]}} for name in names
+        ]
+        order = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()[
+            "registration"
+        ]
         owner = await sign_in()
         path = f"/console/events/{event}/people/{order['id']}"
 

@@ -13,6 +13,6 @@ async def test_a_ticket_that_lowers_the_total_shows_the_reduction():
             payment={"at_door": True},
             quantity_discounts=[{"min_tickets": 3, "percent": 50, "all_tickets": True}],
         )
-        order = (await platform.register(event, order_body(seats=2))).json()["registration"]["id"]
+        order = (await platform.register(event, order_body(tickets=2))).json()["registration"]["id"]
         page = await (await sign_in()).open(f"/console/events/{event}/people/{order}?open=seats")
     assert "\N{MINUS SIGN}€12.50" in page

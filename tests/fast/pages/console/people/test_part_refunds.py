@@ -36,10 +36,10 @@ async def create_paid_order(platform, member):
 
 
 @pytest.mark.parametrize(
-    ("seat", "amount", "prices"),
+    ("ticket_number", "amount", "prices"),
     [("1", "50", [14900, 6900]), ("2", "50", [19900, 1900]), ("2", "70", [19800, 0])],
 )
-async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
+async def test_refund_lowers_price_of_the_chosen_ticket(ticket_number, amount, prices):
     """No ticket is preselected. An amount beyond the chosen ticket's price lowers the other ticket."""
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
@@ -50,7 +50,7 @@ async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
         radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', confirmation)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
         await member.send(
-            REFUND_FORM | {"cost_less": "1", "refund_for": seat, "amount": amount}, console_path
+            REFUND_FORM | {"cost_less": "1", "refund_for": ticket_number, "amount": amount}, console_path
         )
         registration = (await platform.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
@@ -60,12 +60,12 @@ async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
 async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
     async with running_console() as (platform, _, sign_in):
         api_path, _ = await create_paid_order(platform, await sign_in())
-        for path, amount_minor, seat, problem in (
+        for path, amount_minor, ticket, problem in (
             ("payments", -100, 7, "unknown_seat"),
             ("payments", 100, 1, "invalid_body"),
             ("dates/payments", -100, 1, "invalid_body"),
         ):
-            body = {"amount_minor": amount_minor, "seat": seat}
+            body = {"amount_minor": amount_minor, "seat": ticket}
             assert (
                 (await platform.organizer.post(f"{api_path}/{path}", json=body))
                 .json()["type"]
@@ -110,7 +110,7 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}})
-        order = (await platform.register(event, order_body(seats=2))).json()
+        order = (await platform.register(event, order_body(tickets=2))).json()
         api_path = f"/v1/registrations/{order['registration']['id']}"
         link = order["link"]
         await platform.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})

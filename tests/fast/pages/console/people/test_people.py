@@ -283,7 +283,7 @@ async def test_audit_log_filter_has_one_option_for_operations_with_the_same_labe
 async def test_people_list_shows_quantity_of_identical_tickets():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, order_body(seats=3))
+        await platform.register(event, order_body(tickets=3))
         owner = await sign_in(Role.OWNER)
         text = await owner.open(f"/console/events/{event}/people")
         assert "3 × " in text
@@ -433,8 +433,8 @@ async def test_add_form_includes_required_questions():
 
 async def test_added_person_gets_the_selected_extras():
     async with running_console() as (platform, _, sign_in):
-        categories = [{"key": "std"}, {"key": "dinner", "addon_to": []}, {"key": "tour", "addon_to": []}]
-        event = await platform.open_event(categories=categories, pools=[{"key": "main", "capacity": 9}])
+        ticket_types = [{"key": "std"}, {"key": "dinner", "addon_to": []}, {"key": "tour", "addon_to": []}]
+        event = await platform.open_event(categories=ticket_types, pools=[{"key": "main", "capacity": 9}])
         owner = await sign_in()
         path = f"/console/events/{event}/add"
         await owner.open(path)
@@ -442,7 +442,7 @@ async def test_added_person_gets_the_selected_extras():
             {"name": "Bo", "email": "bo@example.org", "category": "std", "addon.dinner": "1"}, path
         )
         (order,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [seat["category"] for seat in order["seats"]] == ["std", "dinner"]
+        assert [ticket["category"] for ticket in order["seats"]] == ["std", "dinner"]
 
 
 async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
@@ -482,8 +482,8 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         ids = {}
-        for name, category in (("Ada", "std"), ("Bo", "vip"), ("Cleo", "vip")):
-            response = await platform.register(event, order_body(name, category=category))
+        for name, ticket_type in (("Ada", "std"), ("Bo", "vip"), ("Cleo", "vip")):
+            response = await platform.register(event, order_body(name, ticket_type=ticket_type))
             ids[name] = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
@@ -721,8 +721,8 @@ async def test_ticket_is_added_to_order_unless_sold_out():
 async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
     async with running_console() as (platform, _, sign_in):
         price = {"amount_minor": 3000, "currency": "EUR"}
-        categories = [{"key": "std"}, {"key": "rust", "title": "Rust", "addon_to": [], "price": price}]
-        event = await platform.open_event(categories=categories, payment={"at_door": True})
+        ticket_types = [{"key": "std"}, {"key": "rust", "title": "Rust", "addon_to": [], "price": price}]
+        event = await platform.open_event(categories=ticket_types, payment={"at_door": True})
         response = await platform.register(
             event, order_body("Ada") | {"seats": [{"category": "std", "addons": ["rust"]}]}
         )
@@ -771,11 +771,11 @@ async def test_extras_are_listed_below_their_ticket():
             ],
             form={"questions": [{"key": "diet", "label": "What do you eat?", "scope": "seat"}]},
         )
-        seats = [
+        tickets = [
             {"category": "std", "addons": ["eat"], "answers": {"diet": "Soup"}},
             {"category": "std", "attendee": {"name": "Bob"}},
         ]
-        response = await platform.register(event, order_body("Ada") | {"seats": seats})
+        response = await platform.register(event, order_body("Ada") | {"seats": tickets})
         member = await sign_in()
         page = await member.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         assert page.index("<b>Dinner</b>") < page.index("Bob</small>")
@@ -802,8 +802,8 @@ async def test_each_attendee_of_an_order_has_a_row():
     show the buyer."""
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
-        seats = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
-        await platform.register(event, order_body("Ada") | {"seats": seats})
+        tickets = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
+        await platform.register(event, order_body("Ada") | {"seats": tickets})
         member = await sign_in()
         path = f"/console/events/{event}/people"
 
@@ -824,7 +824,7 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
             categories=[{"key": "std"}, {"key": "vip"}, {"key": "eat", "addon_to": []}],
             payment={"at_door": True},
         )
-        registration_id = (await platform.register(event, order_body(seats=2))).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body(tickets=2))).json()["registration"]["id"]
         member, viewer = await sign_in(), await sign_in(Role.VIEWER)
         for action in sorted(DIALOGS.keys() - {"date", "spots"}):  # tested with a series and with a hall
             path = f"/console/events/{event}/people/{registration_id}?open={action}&seat=1"

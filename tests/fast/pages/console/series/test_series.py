@@ -616,7 +616,7 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
         assert "The pass is on sale" in page
         assert "€90 for 10 visits (Standard)" in page
         pass_event = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
-        registration = (await platform.register(pass_event, order_body(category="visits-10"))).json()[
+        registration = (await platform.register(pass_event, order_body(ticket_type="visits-10"))).json()[
             "registration"
         ]
         path = f"/console/events/{pass_event}/people/{registration['id']}"

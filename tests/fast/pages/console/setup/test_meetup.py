@@ -37,8 +37,8 @@ async def seats_by_ticket(event):
     stored = await event.call("GET")
     capacities = {pool["key"]: pool["capacity"] for pool in stored["pools"]}
     return {
-        category["title"]["values"]["en"]: [capacities[pool] for pool in category["pools"]]
-        for category in stored["categories"]
+        ticket_type["title"]["values"]["en"]: [capacities[pool] for pool in ticket_type["pools"]]
+        for ticket_type in stored["categories"]
     }
 
 
@@ -78,8 +78,8 @@ async def test_online_guests_pay_the_regular_price_and_not_at_the_door():
         owner, warning = await sign_in(), "Online guests cannot pay at the door"
         event = await create(platform, owner, kind="talk", price="10", currency="EUR", pay="at_door")
         assert warning in owner.page.text
-        categories = (await event.call("GET"))["categories"]
-        prices = {each["title"]["values"]["en"]: each["price"]["amount_minor"] for each in categories}
+        ticket_types = (await event.call("GET"))["categories"]
+        prices = {each["title"]["values"]["en"]: each["price"]["amount_minor"] for each in ticket_types}
         assert prices["In the room"] == prices["Online"] == 1000
 
         account = {"account_holder": "Acme", "iban": "DE89370400440532013000"}

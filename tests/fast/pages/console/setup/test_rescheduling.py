@@ -24,7 +24,7 @@ async def test_confirmation_lists_everything_that_moves_with_the_event():
     async with running_console() as (platform, _, sign_in):
         event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
         browser = await sign_in()
-        await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
+        await event_client.order(tickets=[{"category": "std", "slot": "visit/2"}])
         await event_client.call("POST", "/doors")  # creates a check-in link for helpers
         path = f"{event_client.console}/settings/time"
         page = await submit_without_confirming(
@@ -166,7 +166,7 @@ async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not(
     async with running_console() as (platform, _, sign_in):
         event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
         browser = await sign_in()
-        await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
+        await event_client.order(tickets=[{"category": "std", "slot": "visit/2"}])
         for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
             await browser.open(f"{event_client.console}/slots/rows/visit/edit")
             await browser.send(

@@ -383,7 +383,7 @@ async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
         event = await platform.open_event(
             **FULL_EVENT | {"access_codes": [], "windows": [], "form": {"version": 1}}
         )
-        await platform.register(event, order_body(category="std"))
+        await platform.register(event, order_body(ticket_type="std"))
         ada = await sign_in()
         path = f"/console/events/{event}/settings"
         form = await legacy_form_fields(platform, event)

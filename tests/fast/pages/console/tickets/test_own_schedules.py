@@ -77,7 +77,9 @@ async def test_check_in_on_the_wrong_day_names_the_valid_day():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await platform.open_event(**FESTIVAL)
-        order = (await platform.register(event, order_body("Bo", category="second"))).json()["registration"]
+        order = (await platform.register(event, order_body("Bo", ticket_type="second"))).json()[
+            "registration"
+        ]
         form = form_of(await ada.open(f"/console/events/{event}/door?show=ticket"))
         page = await ada.send(form | {"ticket": order["seats"][0]["ticket"], "list": "day-1"})
         assert "valid only on: Sun 5 Oct" in " ".join(page.split())

@@ -160,7 +160,7 @@ async def test_copied_plan_and_new_price_area_apply_to_all_occurrences():
 
 async def test_seat_assigned_by_staff_appears_in_lists_and_exports(monkeypatch):
     # Do not cache which seats are taken.
-    monkeypatch.setattr("veltrix.features.events.seat_availability.SPOTS_FRESH_S", 0)
+    monkeypatch.setattr("veltrix.features.events.seat_availability.SEATS_FRESH_S", 0)
     async with running_theatre() as theatre:
         platform = theatre.platform
         guest = {"name": "Bo", "email": "bo@example.org"}
@@ -226,7 +226,7 @@ async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
 
 
 async def test_companion_seat_is_sold_with_its_wheelchair_space_and_cannot_be_removed(monkeypatch):
-    monkeypatch.setattr("veltrix.features.events.seat_availability.SPOTS_FRESH_S", 0)
+    monkeypatch.setattr("veltrix.features.events.seat_availability.SEATS_FRESH_S", 0)
     async with running_theatre() as theatre:
         await theatre.set_price_area("A: 1-2", "Wheelchair", "wheelchair")
         await theatre.platform.register(

@@ -402,7 +402,7 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**CONFERENCE)
         ada = await sign_in()
-        await platform.register(event, order_body(category="regular"))
+        await platform.register(event, order_body(ticket_type="regular"))
         page = await submit_form(platform, ada, event, t0__gone="1")
         assert "has been sold once" in page
         page = await submit_form(platform, ada, event, p0__seats="0")
@@ -413,9 +413,9 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
         assert "Cancel it for everybody" in await ada.open(end_sale_link[1])
         await submit_form(platform, ada, event, t0__off="1")
         assert ada.confirmation.startswith("Require a code to register?")  # speakers have one
-        assert (await platform.register(event, order_body("Eve", category="regular"))).status_code == 409
+        assert (await platform.register(event, order_body("Eve", ticket_type="regular"))).status_code == 409
         await submit_form(platform, ada, event, t0__off="")
-        assert (await platform.register(event, order_body("Eve", category="regular"))).status_code == 201
+        assert (await platform.register(event, order_body("Eve", ticket_type="regular"))).status_code == 201
         await submit_form(platform, ada, event, x0__gone="1")
         assert "Workshop Rust" not in await ada.open(f"/console/events/{event}/tickets")
         draft = await create_draft(platform, **CONFERENCE)
@@ -434,11 +434,11 @@ async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
         assert (await platform.register(event, order_body())).json()["refusal"] == "access_code_required"
         await submit_form(platform, ada, event, t0__who="")
         assert (await platform.register(event, order_body())).status_code == 201
-        assert (await platform.register(event, order_body("Eve", category="vip"))).json()[
+        assert (await platform.register(event, order_body("Eve", ticket_type="vip"))).json()[
             "refusal"
         ] == "access_code_required"
         assert (
-            await platform.register(event, order_body("Eve", category="vip", access_code="members"))
+            await platform.register(event, order_body("Eve", ticket_type="vip", access_code="members"))
         ).status_code == 201
 
 
@@ -468,7 +468,7 @@ async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
         ada = await sign_in()
         batch = (await platform.organizer.get(f"/v1/events/{event}/code-batches/speakers")).json()
         first = batch["codes"][0]["code"]
-        await platform.register(event, order_body(category="speaker", access_code=first))
+        await platform.register(event, order_body(ticket_type="speaker", access_code=first))
         page = await ada.open(f"/console/events/{event}/tickets/codes/speakers")
         assert page.count("<code>") == 20
         assert re.search(rf"<code>{first}</code>\s*<span", page)

@@ -96,7 +96,7 @@ async def test_invalid_price_shows_no_total(typed):
 async def test_api_charges_the_suggested_price_unless_one_is_given():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENING)
-        suggested = (await platform.register(event, order_body(category="conf"))).json()["registration"]
+        suggested = (await platform.register(event, order_body(ticket_type="conf"))).json()["registration"]
         assert suggested["payment"]["total_minor"] == 2500
         tickets = [{"category": "conf", "price_minor": 7000}, {"category": "fix"}]
         custom = (await platform.register(event, order_body("Eve") | {"seats": tickets})).json()[

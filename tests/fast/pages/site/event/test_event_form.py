@@ -336,7 +336,7 @@ async def test_only_the_full_ticket_type_shows_the_waitlist():
             categories=[{"key": "std", "pools": ["hall"]}, {"key": "vip", "title": "VIP", "pools": ["w1"]}],
             waitlist={"size": 5, "mode": "skip"},
         )
-        await platform.register(event, order_body("Eve", category="vip"))
+        await platform.register(event, order_body("Eve", ticket_type="vip"))
         page = (await platform.public.get(f"/e/{event}")).text
         assert "9 left" in page
         assert availability_notes(page) == ["9 left", "Waitlist"]

@@ -243,7 +243,7 @@ async def test_checkout_steps_keep_the_slug_url():
 
 async def test_switching_to_bank_transfer_keeps_the_chosen_seats(monkeypatch):
     """The seat map must offer the seats ("spots") that the buyer's own unpaid order holds."""
-    monkeypatch.setattr("veltrix.features.events.seat_availability.SPOTS_FRESH_S", 0)
+    monkeypatch.setattr("veltrix.features.events.seat_availability.SEATS_FRESH_S", 0)
     async with unpaid_order(hall="[hall]\nA-C: 1-4", choose_spots=True) as (platform, event, form, _):
         path = await order_path(platform, event, form)
         chosen = ["/C/1", "/C/2"]
@@ -255,4 +255,7 @@ async def test_switching_to_bank_transfer_keeps_the_chosen_seats(monkeypatch):
         assert re.findall(r'<option value="(/[^"]+)"[^>]* selected', page.text) == chosen
         await submit_order(platform, event, new_form)
         (order,) = (order for order in await registrations(platform, event) if order["status"] == "held")
-        assert (order["payment"]["method"], [seat["spot"] for seat in order["seats"]]) == ("transfer", chosen)
+        assert (order["payment"]["method"], [ticket["spot"] for ticket in order["seats"]]) == (
+            "transfer",
+            chosen,
+        )

@@ -73,7 +73,7 @@ async def test_buyer_reviews_the_new_total_if_the_early_price_sells_out(rules):
     async with running_platform(rules_version=rules) as platform:
         event = await platform.open_event(**STEPPED_PRICES, waitlist={"size": 5})
         page = await fetch_details_step(platform, event, "n.early=2")
-        await platform.register(event, order_body("Eve", category="early"))
+        await platform.register(event, order_body("Eve", ticket_type="early"))
         review = await submit_form(platform, f"/e/{event}", page, **{"n.early": "2"})
         assert review.status_code == 409
         assert all(text in review.text for text in ("€40.00", "The total has changed", ADA["email"]))
@@ -107,10 +107,10 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
 async def test_price_steps_are_applied_per_date_in_a_booking():
     async with running_platform() as platform:
         series, events = await create_rebookable_series(platform, **STEPPED_PRICES)
-        await platform.register(events[0], order_body("Eve", category="early"))
+        await platform.register(events[0], order_body("Eve", ticket_type="early"))
         path, page = await order_form(platform, series, events[:3], std=2)
         assert "€110.00<" in page
-        await platform.register(events[1], order_body("Eve", category="early"))
+        await platform.register(events[1], order_body("Eve", ticket_type="early"))
         review = await submit_form(platform, path, page)
         assert review.status_code == 409
         assert "€115.00<" in review.text
@@ -148,8 +148,8 @@ async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
     """Rebooking never changes the price, so dates without an early ticket are refused."""
     async with running_platform(rules_version=12) as platform:
         _, events = await create_rebookable_series(platform, **STEPPED_PRICES)
-        link = (await platform.register(events[0], order_body(category="early"))).json()["link"]
-        await platform.register(events[1], order_body("Eve", category="early"))
+        link = (await platform.register(events[0], order_body(ticket_type="early"))).json()["link"]
+        await platform.register(events[1], order_body("Eve", ticket_type="early"))
         path = f"/v1/registrations/{link}/other-dates"
         assert (await platform.public.post(path, json={"event": events[1]})).status_code == 409
         assert (await platform.public.post(path, json={"event": events[2]})).is_success

@@ -48,7 +48,7 @@ async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
     """The page announces the add-on's waitlist in advance, and the main ticket is still confirmed."""
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE)
-        body = order_body("Eve", category="conf")
+        body = order_body("Eve", ticket_type="conf")
         body["seats"] = [{"category": "conf", "addons": ["rust"]}]
         assert (await platform.register(event, body)).status_code == 201
         assert availability_notes(await fetch_html(platform, f"/e/{event}"))[2] == "Waitlist"
@@ -187,7 +187,7 @@ async def test_next_price_step_is_announced_and_applies_when_the_first_sells_out
         assert "Free, then €9" in text and "Standard</b>" not in text
         assert re.search(r">until \d+ \w+( \d{4})?(, [\d:]+)?<", text)
         assert Outline(text).fields == ["n.early"]
-        await platform.register(event, order_body("Eve", category="early"))
+        await platform.register(event, order_body("Eve", ticket_type="early"))
         text = await fetch_html(platform, f"/e/{event}")
         assert (Outline(text).fields, availability_notes(text)) == (["n.std"], ["8 left"])
 

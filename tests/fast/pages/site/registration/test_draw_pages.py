@@ -8,7 +8,6 @@ advances the draw until it is closed or finished. `data-stream` marks a page tha
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 
 import pytest
 
@@ -17,6 +16,7 @@ from tests.support.platform import fast_settings, new_idempotency_key, order_bod
 from tests.support.site.entrants import create_confirmed_entry, create_unverified_entry, open_draw, pass_time
 from tests.support.site.outline import Outline
 from veltrix.domain.draws.protocol import entry_id, short_entry
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.texts import STANDARD_LANGUAGES, texts
 from veltrix.pages.site.common.draw_view import entry_view
@@ -187,7 +187,7 @@ async def test_waitlisted_group_is_told_that_too_few_tickets_were_left():
     """
     async with running_platform() as platform:
         draw = await draws.open_draw(platform, beacon=False)
-        entries = [await draw.enter(name, seats=2) for name in ("Ada", "Bob")]
+        entries = [await draw.enter(name, tickets=2) for name in ("Ada", "Bob")]
         event = await draw.finish()
         [waiting] = [entry for entry in entries if (await draw.stored(entry)).status == "waitlisted"]
         text = await fetch_html(platform, f"/r/{waiting['link']}")
@@ -223,7 +223,7 @@ async def test_entry_page_says_when_the_beacon_is_overdue():
 async def test_oversized_entry_and_email_change_are_refused_immediately():
     async with running_platform() as platform:
         draw = await draws.open_draw(platform)
-        assert "party_too_large" in (await platform.register(draw.event, order_body("Bob", seats=4))).text
+        assert "party_too_large" in (await platform.register(draw.event, order_body("Bob", tickets=4))).text
         link = (await draw.enter())["link"]
         moved = await platform.public.post(
             f"/v1/registrations/{link}/address", json={"email": "b@example.org"}
@@ -236,7 +236,7 @@ async def test_after_closing_an_entry_can_only_be_withdrawn_as_a_whole():
     """The page offers no change that would be refused."""
     async with running_platform() as platform:
         draw = await draws.open_draw(platform)
-        path = f"/r/{(await draw.enter('Ada', seats=2))['link']}"
+        path = f"/r/{(await draw.enter('Ada', tickets=2))['link']}"
         for is_open in (True, False):
             assert (f"{path}/change" in await fetch_html(platform, path)) == is_open
             cancel = visible_text(await fetch_html(platform, f"{path}/cancel"))

@@ -324,7 +324,7 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         assert [str(item.kind) for item in addressees(facts[-1].fact)] == ["ticket"], "only bob gets a mail"
         codes = [item["ticket"] for item in created["registration"]["seats"]]
         assert [await admitted(platform, event, code) for code in codes] == [True, False, True]
-        assert platform.signer.ticket(event, numbers[1], holder=2) in confirmed.text
+        assert platform.signer.ticket_code(event, numbers[1], holder=2) in confirmed.text
 
 
 async def test_one_mail_has_the_links_to_all_registrations():

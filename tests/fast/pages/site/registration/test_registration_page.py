@@ -297,7 +297,7 @@ async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(is_waitlis
             **CONFERENCE | {"pools": [{"key": "hall", "capacity": 1}], "categories": [{"key": "conf"}]}
         )
         created = [
-            (await platform.register(event, order_body(name, category="conf"))).json()
+            (await platform.register(event, order_body(name, ticket_type="conf"))).json()
             for name in ("Eve", "Ada")
         ][1 if is_waitlisted else 0]
         registration_path = f"/v1/registrations/{created['link']}"
@@ -394,7 +394,7 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         assert "byron@example.org" in text
         stored = await platform.ledger.registration(created["registration"]["id"])
         (decrypted,) = await decrypt_registrations(platform.vault, [stored])
-        assert decrypted.seats[stored.seats[1].number].locale == "fr", "mails use the claimant's language"
+        assert decrypted.tickets[stored.items[1].number].locale == "fr", "mails use the claimant's language"
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["seats"][1]["attendee"] == attendee
         assert row["seats"][1]["answers"] == {"diet": "vegan"}

@@ -5,8 +5,6 @@ an order that requests the given seats. In a hall plan, `= Name` starts a sectio
 `A: 1-8` a row; `w` marks a wheelchair space and `c` a companion seat.
 """
 
-from dataclasses import replace
-
 from tests.support.notification.mails import notice_data, registration, render_notice
 from tests.support.platform import running_platform
 from tests.support.printing import pages_of, text_of
@@ -15,6 +13,7 @@ from tests.support.site.outline import Outline
 from veltrix.domain.facts import SEATS_CHANGED
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.seats.hall import parse_hall
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.pages.kit.seat_maps import MapTicket, SeatMap
 
@@ -41,8 +40,8 @@ async def test_each_order_shows_its_own_seats_and_warnings():
 
 def test_mail_names_each_seat_and_escapes_the_section_name():
     order = registration()
-    tickets = tuple(replace(ticket, spot=f"<Box>/A/{number}") for number, ticket in enumerate(order.seats, 1))
-    mail = render_notice(notice_data(NoticeKind.CONFIRMED, about=replace(order, seats=tickets)))
+    tickets = tuple(replace(ticket, seat=f"<Box>/A/{number}") for number, ticket in enumerate(order.items, 1))
+    mail = render_notice(notice_data(NoticeKind.CONFIRMED, about=replace(order, items=tickets)))
     assert "<Box> · Row A, seat 1 · " in mail.text
     assert "&lt;Box&gt; · Row A, seat 2" in mail.html
 
@@ -68,7 +67,7 @@ def test_the_mail_marks_every_changed_seat():
     """The change record (`fact`) names only the first changed seat."""
     order = registration()
     before, after = (
-        replace(order, seats=tuple(replace(ticket, spot=f"/{row}/{ticket.number}") for ticket in order.seats))
+        replace(order, items=tuple(replace(ticket, seat=f"/{row}/{ticket.number}") for ticket in order.items))
         for row in "AB"
     )
     data = notice_data(NoticeKind.MOVED, about=after)
@@ -82,9 +81,9 @@ def test_the_mail_marks_every_changed_seat():
 async def test_a_wheelchair_ticket_names_its_companion_seat():
     """The ticket's seat map offers only wheelchair spaces."""
     async with running_platform() as platform:
-        categories = [{"key": "std", "pools": ["wheelchair"]}, {"key": "other", "pools": ["main"]}]
+        ticket_types = [{"key": "std", "pools": ["wheelchair"]}, {"key": "other", "pools": ["main"]}]
         event = await platform.open_event(
-            hall="[main]\nA: 1w 2c 3-8", choose_spots=True, categories=categories
+            hall="[main]\nA: 1w 2c 3-8", choose_spots=True, categories=ticket_types
         )
         link = (await platform.register(event)).json()["link"]
         assert "Row A, seats 1, 2" in (await platform.public.get(f"/r/{link}/tickets")).text

@@ -197,7 +197,7 @@ async def test_the_buyer_corrects_their_invoice_with_the_order_link():
 
 async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
     """The new holder does not see the ticket that was cancelled earlier."""
-    async with transfer_harness(categories=[{"key": "std"}], refund_steps=[]) as harness:
+    async with transfer_harness(ticket_types=[{"key": "std"}], refund_steps=[]) as harness:
         registration, link = await harness.register("std", "std", invoice=False)
         await harness.post(link, "cancel", {"seat": 2})
         await harness.mails()
@@ -257,7 +257,7 @@ async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erase
 
 async def former_holders_data(harness, registration):
     (former,) = (await harness.platform.ledger.registration(registration)).former_holders
-    (person,) = await decrypt_payloads(harness.platform.vault, harness.event, [former.box])
+    (person,) = await decrypt_payloads(harness.platform.vault, harness.event, [former.payload])
     return person
 
 

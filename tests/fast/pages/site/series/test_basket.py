@@ -259,7 +259,7 @@ async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
     async with running_platform() as platform:
         box = STANDARD | {"key": "box", "pools": ["mats"]}
         path, events = await three_dates(platform, **YOGA | {"categories": [STANDARD, box]})
-        await platform.register(events[0], order_body("Bo", category="box"))
+        await platform.register(events[0], order_body("Bo", ticket_type="box"))
         page = await details_page(platform, path, {"n.box": 1})
         assert "19:00: only 0 left." in main_text(page)
         assert 'name="email"' not in page

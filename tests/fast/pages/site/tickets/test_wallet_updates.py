@@ -10,7 +10,6 @@ import base64
 import io
 import json
 import zipfile
-from dataclasses import replace
 
 import pytest
 
@@ -21,6 +20,7 @@ from tests.support.site.wallet_servers import apple_push_server, google_wallet_s
 from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.app import service_settings
+from veltrix.domain.values import replace
 from veltrix.formats.wallets.google import GOOGLE_TOKEN_MAX_CHARS, SAVE_URL
 from veltrix.formats.wallets.pass_content import WalletPassContent
 
@@ -198,7 +198,7 @@ def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
         starts_at=starts_at,
         ends_at=ends_at,
         name=long_text,
-        category=long_text,
+        ticket_type=long_text,
         qr_url=url,
         ticket_code="T" * 25,
         colour="#336699",

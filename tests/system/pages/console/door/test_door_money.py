@@ -135,7 +135,7 @@ async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
 async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmation(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
-        response = await platform.register(event, order_body("Ada", seats=2, payment="at_door"))
+        response = await platform.register(event, order_body("Ada", tickets=2, payment="at_door"))
         registration = response.json()["registration"]["id"]
         await open_check_in(tab, platform, url, event)
         await search_guest(tab, "Ada")
@@ -195,7 +195,7 @@ async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
         )
         assert (await payment_of(platform, unpaid_id))[1:] == (0, 2500)
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [seat["checked_in_at"] for row in rows for seat in row["seats"]] == [None] * 3
+        assert [ticket["checked_in_at"] for row in rows for ticket in row["seats"]] == [None] * 3
         assert sum(row["payment"]["paid_minor"] for row in rows) == 0
 
 
@@ -228,7 +228,7 @@ async def test_ticket_of_another_event_shows_no_guest_name(tab):
 async def test_amount_due_says_how_many_tickets_it_covers(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
-        response = await platform.register(event, order_body("Ada", seats=2, payment="at_door"))
+        response = await platform.register(event, order_body("Ada", tickets=2, payment="at_door"))
         await open_check_in(tab, platform, url, event)
         _, message = await scan(tab, response.json()["registration"]["seats"][0]["ticket"])
         assert "To pay: €50.00 for 2 tickets" in message

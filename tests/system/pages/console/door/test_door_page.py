@@ -126,7 +126,7 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
         kind, message = await scan(tab, "HELLO", message)
         assert labels["doors"]["refused"]["unreadable"]["title"] in message
 
-        await register_tickets(platform, event, "Grace", seats=3)
+        await register_tickets(platform, event, "Grace", tickets=3)
         message = await search_and_sell(tab, labels, message)
 
         await tab.offline(True)
@@ -162,7 +162,7 @@ async def test_offline_check_in_decisions_match_the_server(tab):
         event = await platform.open_event(check_in_lists=lists, pools=[{"key": "main", "capacity": 9}])
         codes = [
             *await register_tickets(platform, event, "Ada"),
-            *await register_tickets(platform, event, "Eve", category="vip"),
+            *await register_tickets(platform, event, "Eve", ticket_type="vip"),
         ]
         order = (await platform.register(event, order_body("Bob"))).json()
         codes.append(order["registration"]["seats"][0]["ticket"])

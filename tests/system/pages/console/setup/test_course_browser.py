@@ -21,7 +21,7 @@ async def test_a_course_is_planned_sold_and_changed(tab):
         await tab.follow("Save")
         event = (await tab.run("location.pathname")).rpartition("/")[2]
         await platform.organizer.post(f"/v1/events/{event}/open")
-        order = (await platform.register(event, order_body(category="ticket"))).json()
+        order = (await platform.register(event, order_body(ticket_type="ticket"))).json()
         await tab.open(f"{url}/console/events/{event}/days")
         await check_page(tab)
         await tab.click("More: Thursday 23\xa0January 2031")

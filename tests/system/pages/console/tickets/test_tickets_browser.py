@@ -27,8 +27,8 @@ async def test_ticket_type_with_early_price_is_added_and_access_code_added_and_d
         await tab.fill({"Or until this many sell": "2"})
         await check_page(tab)
         await tab.press("Enter", leaves=True)
-        categories = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
-        assert [(added["price"]["amount_minor"], added["tax_percent"]) for added in categories[-2:]] == [
+        ticket_types = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
+        assert [(added["price"]["amount_minor"], added["tax_percent"]) for added in ticket_types[-2:]] == [
             (1500, 19),
             (2000, 19),
         ]

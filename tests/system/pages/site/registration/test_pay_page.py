@@ -79,8 +79,8 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
     ):
         await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/payment-account", json=fake_server.account)).is_success
-        categories = [{"key": "std", "price": {"amount_minor": 2500}}]  # a single type is preselected
-        event = await platform.open_event(payment={"online": {}}, categories=categories)
+        ticket_types = [{"key": "std", "price": {"amount_minor": 2500}}]  # a single type is preselected
+        event = await platform.open_event(payment={"online": {}}, categories=ticket_types)
         script_tag = (
             f'<script src="{url}/embed.js" data-event="{event}" data-lang="{language}" async></script>'
         )

@@ -45,7 +45,7 @@ async def test_tickets_open_without_a_network(tmp_path):
     """Opening the order page is enough to cache the tickets. Cancelled tickets are removed from the cache."""
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(venue="Old Customs House, Quay Street 12")
-        order = (await platform.register(event, order_body("Ada", seats=2))).json()
+        order = (await platform.register(event, order_body("Ada", tickets=2))).json()
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=True, language="en")
             await tab.open(f"{url}/r/{order['link']}")
@@ -96,7 +96,7 @@ async def test_new_order_page_opens_its_stream_only_when_it_regains_focus(tmp_pa
 async def test_group_tickets_advance_by_button_key_and_check_in(tmp_path):
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(**event_times_today(), pools=[{"key": "main", "capacity": 9}])
-        order = (await platform.register(event, order_body("Ada", seats=3))).json()
+        order = (await platform.register(event, order_body("Ada", tickets=3))).json()
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/r/{order['link']}")

@@ -23,95 +23,96 @@ def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:
 
 def choice_refused(context: Context, body: Register) -> StepResult | None:
     """Why these tickets and add-ons cannot be registered together, even if all places are free."""
-    if body.addons is UNSET and context.event_state.always_offers(body.categories):
+    if body.addons is UNSET and context.event_state.always_offers(body.ticket_types):
         return None
     spec = context.event.spec
     off_sale: str | None = None
-    wanted, plain = body.categories, body.addons is UNSET
+    wanted, plain = body.ticket_types, body.addons is UNSET
     if body.addons is not UNSET:
-        wanted = (*wanted, *(addon.category for addon in body.addons))
+        wanted = (*wanted, *(addon.ticket_type for addon in body.addons))
     for key in wanted:
-        category = spec.ticket_type(key)
-        if category is None:
-            return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-        if context.by_registrant and not on_sale(context, category):
+        ticket_type = spec.ticket_type(key)
+        if ticket_type is None:
+            return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
+        if context.by_registrant and not on_sale(context, ticket_type):
             off_sale = key
-        plain = plain and category.addon_to is None
+        plain = plain and ticket_type.addon_to is None
     if off_sale is not None:
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
-    if not 1 <= len(body.categories) <= spec.seats_per_registration:
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
+    if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
         return refused(
             Refusal.PARTY_TOO_LARGE,
-            f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed",
+            f"{len(body.ticket_types)} seats; 1 to {spec.tickets_per_registration} are allowed",
         )
     conflict = None if plain else next(_conflicts(context, body), None)
     return None if conflict is None else refused(Refusal.ADDON_NOT_ALLOWED, conflict)
 
 
 def _conflicts(context: Context, body: Register) -> Iterator[str]:
-    for key in body.categories:
+    for key in body.ticket_types:
         if not _is_ticket(context, key):
             yield f"{key!r} is an add-on; choose it with a ticket"
     chosen: dict[int, list[str]] = {}
     for addon in addons_of(body):
-        if not 0 <= addon.seat < len(body.categories):
-            yield f"there is no ticket {addon.seat} for an add-on"
+        if not 0 <= addon.ticket_number < len(body.ticket_types):
+            yield f"there is no ticket {addon.ticket_number} for an add-on"
             continue
-        theirs = chosen.setdefault(addon.seat, [])
-        conflict = addon_conflict(context, body.categories[addon.seat], theirs, addon.category)
+        theirs = chosen.setdefault(addon.ticket_number, [])
+        conflict = addon_conflict(context, body.ticket_types[addon.ticket_number], theirs, addon.ticket_type)
         if conflict is not None:
             yield conflict
-        theirs.append(addon.category)
+        theirs.append(addon.ticket_type)
 
 
-def addon_conflict(context: Context, ticket: str, others: Sequence[str], key: str) -> str | None:
-    """Why a ticket of category `ticket` that has these other add-ons cannot have this one, if so."""
+def addon_conflict(context: Context, ticket_type: str, others: Sequence[str], key: str) -> str | None:
+    """Why a ticket of type `ticket_type` that has these other add-ons cannot have this one, if so."""
     spec = context.event.spec
-    category = spec.ticket_type(key)
-    if category is None or not category.adds_to(ticket):
-        return f"{key!r} is not an add-on to {ticket!r}"
+    each_type = spec.ticket_type(key)
+    if each_type is None or not each_type.adds_to(ticket_type):
+        return f"{key!r} is not an add-on to {ticket_type!r}"
     if key in others:
         return f"the ticket has add-on {key!r} already"
     if len(others) >= limits.ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
     for other in others:
         known = spec.ticket_type(other)
-        if category.group is not None and known is not None and known.group == category.group:
+        if each_type.group is not None and known is not None and known.group == each_type.group:
             return f"{key!r} and {other!r} cannot be chosen together"
     return None
 
 
-def move_conflict(context: Context, found: Registration, seat: Ticket, key: str) -> str | None:
-    """Why a seat cannot move to this category, if so: a ticket keeps its add-ons, and an add-on its
-    ticket."""
-    if seat.addon is not UNSET:
-        number = seat.addon.ticket
-        ticket = next(each.category for each in found.seats if each.number == number)
-        others = [each.category for each in addon_seats(found, number) if each is not seat]
+def move_conflict(context: Context, found: Registration, item: Ticket, key: str) -> str | None:
+    """Why an item cannot move to this ticket type, if so: a ticket keeps its add-ons, and an add-on its
+    ticket.
+    """
+    if item.addon is not UNSET:
+        number = item.addon.ticket
+        ticket = next(each.ticket_type for each in found.items if each.number == number)
+        others = [each.ticket_type for each in addon_tickets(found, number) if each is not item]
         return addon_conflict(context, ticket, others, key)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
     spec = context.event.spec
-    for each in addon_seats(found, seat.number):
-        category = spec.ticket_type(each.category)
-        if category is not None and not category.adds_to(key):
-            return f"the ticket has add-on {each.category!r}, which does not go with {key!r}"
+    for each in addon_tickets(found, item.number):
+        ticket_type = spec.ticket_type(each.ticket_type)
+        if ticket_type is not None and not ticket_type.adds_to(key):
+            return f"the ticket has add-on {each.ticket_type!r}, which does not go with {key!r}"
     return None
 
 
-def addon_seats(registration: Registration, ticket: int) -> list[Ticket]:
+def addon_tickets(registration: Registration, ticket: int) -> list[Ticket]:
     """The active add-ons to a ticket."""
-    return [seat for seat in registration.seats if seat.active and is_addon_to(seat, ticket)]
+    return [item for item in registration.items if item.active and is_addon_to(item, ticket)]
 
 
-def is_addon_to(seat: Ticket, ticket: int) -> bool:
+def is_addon_to(item: Ticket, ticket: int) -> bool:
     """Whether a seat is an add-on to this ticket."""
-    return seat.addon is not UNSET and seat.addon.ticket == ticket
+    return item.addon is not UNSET and item.addon.ticket == ticket
 
 
 def _is_ticket(context: Context, key: str) -> bool:
-    category = context.event.spec.ticket_type(key)
-    return category is not None and category.addon_to is None
+    ticket_type = context.event.spec.ticket_type(key)
+    return ticket_type is not None and ticket_type.addon_to is None
 
 
 def chosen_addons(
@@ -119,18 +120,18 @@ def chosen_addons(
 ) -> Iterator[Ticket]:
     """The seats of new add-ons. They take places from `free`; None while the tickets wait themselves."""
     spec = context.event.spec
-    for number, chosen in enumerate(addons_of(body), context.event_state.next_seat + len(tickets)):
-        category = spec.ticket_type(chosen.category)
-        assert category is not None, "an unknown category is refused"
-        need = context.event_state.need_of((category.key,))
+    for number, chosen in enumerate(addons_of(body), context.event_state.next_ticket_number + len(tickets)):
+        ticket_type = spec.ticket_type(chosen.ticket_type)
+        assert ticket_type is not None, "an unknown category is refused"
+        need = context.event_state.need_of((ticket_type.key,))
         status = addon_status(context, need, free)
         if status is AddOnStatus.GIVEN and free is not None:
             for pool, count in need:
                 free[pool] -= count
-        seat = Ticket(number, category.key, category.price_minor, category.currency)
-        seat.active = status is not AddOnStatus.FULL
-        seat.addon = AddOn(tickets[chosen.seat].number, context.arrival, status)
-        yield seat
+        ticket = Ticket(number, ticket_type.key, ticket_type.price_minor, ticket_type.currency)
+        ticket.active = status is not AddOnStatus.FULL
+        ticket.addon = AddOn(tickets[chosen.ticket_number].number, context.arrival, status)
+        yield ticket
 
 
 def addon_status(context: Context, need: PoolDemand, free: dict[str, int] | None) -> AddOnStatus:

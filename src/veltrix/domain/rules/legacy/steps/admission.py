@@ -42,7 +42,7 @@ def access_refused(context: Context, body: Register) -> StepResult | None:
     code = spec.access_code(body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
-    if not code.applies_to(body.categories):
+    if not code.applies_to(body.ticket_types):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
     if code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses:
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
@@ -50,22 +50,22 @@ def access_refused(context: Context, body: Register) -> StepResult | None:
 
 
 def code_refused(context: Context, body: Register) -> StepResult | None:
-    """Why the access code is refused, or is missing, where codes lock only their categories.
+    """Why the access code is refused, or is missing, where codes lock only their ticket types.
 
     A ticket with its add-ons is one use.
     """
     event, spec = context.event_state, context.event.spec
     if not (spec.access_codes or spec.code_batches or event.locked):
         return None
-    if not spec.codes_by_category:
+    if not spec.codes_by_ticket_type:
         return access_refused(context, body)
     locked = event.locked if context.by_registrant else frozenset()
     if body.access_code is None and not locked:
         return None
-    tickets = [{key} for key in body.categories]
+    tickets = [{key} for key in body.ticket_types]
     for addon in () if body.addons is UNSET else body.addons:
-        if 0 <= addon.seat < len(tickets):
-            tickets[addon.seat].add(addon.category)
+        if 0 <= addon.ticket_number < len(tickets):
+            tickets[addon.ticket_number].add(addon.ticket_type)
     needing = tickets if "" in locked else [wanted & locked for wanted in tickets if wanted & locked]
     if body.access_code is None:
         return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code") if needing else None
@@ -93,17 +93,17 @@ def ticket_code(context: Context, ticket: Ticket) -> AccessCode | None:
 
 
 def offer_refused(context: Context, key: str, code: AccessCode | None) -> StepResult | None:
-    """Why a seat of this category cannot be had by somebody who is registered already, with this code."""
-    category = context.event.spec.ticket_type(key)
-    if category is None:
-        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
+    """Why an item of this ticket type cannot be had by somebody who is registered already, with this code."""
+    ticket_type = context.event.spec.ticket_type(key)
+    if ticket_type is None:
+        return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
     if not context.by_registrant:
         return None
-    if not on_sale(context, category):
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
+    if not on_sale(context, ticket_type):
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {key!r} is not on sale now")
     if key in context.event_state.locked and (code is None or not code.unlocks((key,))):
         return refused(
-            Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is only for people with a code for it"
+            Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {key!r} is only for people with a code for it"
         )
     return None
 
@@ -123,23 +123,23 @@ def party_refused(context: Context, body: Register) -> StepResult | None:
     """Why these seats cannot be registered together, even if all are free."""
     spec = context.event.spec
     off_sale: str | None = None
-    for key in body.categories:
-        category = spec.ticket_type(key)
-        if category is None:
-            return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-        if context.by_registrant and not on_sale(context, category):
+    for key in body.ticket_types:
+        ticket_type = spec.ticket_type(key)
+        if ticket_type is None:
+            return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
+        if context.by_registrant and not on_sale(context, ticket_type):
             off_sale = key
     if off_sale is not None:
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
-    if not 1 <= len(body.categories) <= spec.seats_per_registration:
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
+    if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
         return refused(
             Refusal.PARTY_TOO_LARGE,
-            f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed",
+            f"{len(body.ticket_types)} seats; 1 to {spec.tickets_per_registration} are allowed",
         )
     return None
 
 
-def person_refused(context: Context, person: str, seats: int) -> StepResult | None:
+def person_refused(context: Context, person: str, ticket_count: int) -> StepResult | None:
     """Why this person cannot get so many more seats."""
     spec = context.event.spec
     if not spec.has_per_person_limit:
@@ -147,13 +147,14 @@ def person_refused(context: Context, person: str, seats: int) -> StepResult | No
     has = context.event_state.person(person)
     if spec.one_per_email and has.registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    if spec.seats_per_person is not None and has.seats + seats > spec.seats_per_person:
+    if spec.tickets_per_person is not None and has.ticket_count + ticket_count > spec.tickets_per_person:
         return refused(
-            Refusal.SEATS_PER_PERSON, f"{has.seats} seats are held; {spec.seats_per_person} are allowed"
+            Refusal.TICKETS_PER_PERSON,
+            f"{has.ticket_count} seats are held; {spec.tickets_per_person} are allowed",
         )
     return None
 
 
-def on_sale(context: Context, category: TicketType) -> bool:
-    """Whether the category's own window is open."""
-    return category.window is None or category.window.contains(context.now_ms)
+def on_sale(context: Context, ticket_type: TicketType) -> bool:
+    """Whether the ticket type's own window is open."""
+    return ticket_type.window is None or ticket_type.window.contains(context.now_ms)

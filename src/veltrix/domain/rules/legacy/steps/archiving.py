@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.commands import ChangeEvent, DeleteEvent
@@ -11,6 +10,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy.steps import events
+from veltrix.domain.values import replace
 
 _DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
 _OVER: Final = frozenset({EventStatus.ENDED, EventStatus.CANCELLED})
@@ -45,7 +45,7 @@ def delete_event(context: Context, body: DeleteEvent) -> StepResult:
     event = context.event
     if event.status not in _DELETABLE:
         return refused(Refusal.NOT_DELETABLE, f"the event is {event.status}")
-    if context.event_state.next_seat > 1:
+    if context.event_state.next_ticket_number > 1:
         return refused(Refusal.NOT_DELETABLE, "somebody registered for the event")
     after = replace(
         event,

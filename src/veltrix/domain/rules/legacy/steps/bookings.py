@@ -29,7 +29,8 @@ money is there: a part of it, or money that comes late, would get somebody a par
 
 def register(context: Context, body: Register) -> StepResult:
     """Register as before. A date that is booked with others is always held at first. Neither it nor one that
-    a card pays for waits for a place."""
+    a pass pays for waits for a place.
+    """
     decided = since_4.register(context, body)
     if body.booking is body.visit is UNSET:
         return decided

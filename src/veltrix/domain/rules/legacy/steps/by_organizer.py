@@ -3,8 +3,6 @@ can too, add a ticket to a registration, and delete the answers of guests."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET
 
 from veltrix.domain.commands import AddTicket, RemoveAttendee, Transfer
@@ -19,6 +17,7 @@ from veltrix.domain.rules.legacy.steps import passing_on, until_3
 from veltrix.domain.rules.legacy.steps.admission import person_refused
 from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
 from veltrix.domain.rules.legacy.steps.invoices import pass_on_invoice
+from veltrix.domain.values import replace
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
@@ -36,7 +35,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
     if body.person != found.person:
         over_limit = person_refused(context, body.person, len(found.tickets()))
@@ -47,13 +46,13 @@ def transfer(context: Context, body: Transfer) -> StepResult:
 
 def with_address(context: Context, body: Transfer, found: Registration) -> StepResult:
     """Give a registration the corrected address, and the contact a new link and new tickets."""
-    after = after_change(context, found, person=body.person, box=body.box, holder=found.holder + 1)
+    after = after_change(context, found, person=body.person, payload=body.payload, holder=found.holder + 1)
     friends = body.friends or ()
-    after.seats = tuple(
-        replace(seat, holder=seat.holder + 1)
-        if seat.box is None and seat.checked_in_ms is None and seat.number not in friends
-        else seat
-        for seat in found.seats
+    after.items = tuple(
+        replace(ticket, holder=ticket.holder + 1)
+        if ticket.payload is None and ticket.checked_in_ms is None and ticket.number not in friends
+        else ticket
+        for ticket in found.items
     )
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason, fact.previous = ADDRESS_CORRECTED, found
@@ -64,7 +63,7 @@ def _with_givers_money(decided: StepResult, person: str) -> StepResult:
     """A transfer whose money is known to be that of the former holder."""
     for fact in decided.facts:
         after, before = fact.registration, fact.previous
-        given = before is not None and fact.seat is None and before.person != person
+        given = before is not None and fact.ticket_number is None and before.person != person
         if (
             after is None
             or after.payment is UNSET
@@ -78,14 +77,19 @@ def _with_givers_money(decided: StepResult, person: str) -> StepResult:
 
 def remove_data(context: Context, body: RemoveAttendee) -> StepResult:
     """Encrypt a registration's data with another key as before, or that of one seat's own holder."""
-    if body.seat is UNSET:
+    if body.ticket_number is UNSET:
         return until_3.remove_attendee(context, body)
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
-    seats = tuple(replace(seat, box=body.box) if seat.number == body.seat else seat for seat in found.seats)
+    tickets = tuple(
+        replace(ticket, payload=body.payload) if ticket.number == body.ticket_number else ticket
+        for ticket in found.items
+    )
     fact = context.fact(
-        FactKind.REGISTRATION_CHANGED, after_change(context, found, seats=seats), seat=body.seat
+        FactKind.REGISTRATION_CHANGED,
+        after_change(context, found, items=tickets),
+        ticket_number=body.ticket_number,
     )
     fact.reason = ERASURE
     return accepted(fact)
@@ -101,19 +105,24 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
-    category = context.event.spec.ticket_type(body.category)
-    if category is None or category.addon_to is not None:
-        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
-    if len(found.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:
-        return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
-    need = context.event_state.need_of((body.category,))
+    ticket_type = context.event.spec.ticket_type(body.ticket_type)
+    if ticket_type is None or ticket_type.addon_to is not None:
+        return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no ticket {body.ticket_type!r}")
+    if len(found.tickets()) >= limits.TICKETS_PER_REGISTRATION_MAX:
+        return refused(Refusal.TICKETS_PER_PERSON, f"it has {limits.TICKETS_PER_REGISTRATION_MAX} tickets")
+    need = context.event_state.need_of((body.ticket_type,))
     if found.status in SEATED and (
         not fits(context.event_state, need) or must_queue_where_short(context.event_state, need)
     ):
-        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    seat = Ticket(context.event_state.next_seat, body.category, price_with(None, category), category.currency)
+        return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
+    ticket = Ticket(
+        context.event_state.next_ticket_number,
+        body.ticket_type,
+        price_with(None, ticket_type),
+        ticket_type.currency,
+    )
     after = after_change(context, found)
-    after.set_tickets((*found.seats, seat))
+    after.set_tickets((*found.items, ticket))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = TICKET_ADDED
     return accepted(fact)

@@ -24,9 +24,9 @@ def find_any_registration(context: Context, registration: str) -> Registration |
     if found is None or found.event != context.event.id or deleted:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration}")
     proved, holder = context.envelope.holder, found.holder
-    if context.envelope.seat is not None:  # the link of a single ticket
-        seat = active_seat(found, context.envelope.seat)
-        holder = 0 if seat is None else seat.holder
+    if context.envelope.ticket_number is not None:  # the link of a single ticket
+        ticket = active_ticket(found, context.envelope.ticket_number)
+        holder = 0 if ticket is None else ticket.holder
     if (context.by_registrant or proved is not None) and proved != holder:
         return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
     expected = context.envelope.version
@@ -35,28 +35,28 @@ def find_any_registration(context: Context, registration: str) -> Registration |
     return found
 
 
-def active_seat(registration: Registration, number: int) -> Ticket | None:
+def active_ticket(registration: Registration, number: int) -> Ticket | None:
     """The seat with this number, unless it was cancelled."""
-    return next((seat for seat in registration.seats if seat.active and seat.number == number), None)
+    return next((ticket for ticket in registration.items if ticket.active and ticket.number == number), None)
 
 
-def scanned_seat(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
+def scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
     """The confirmed seat that a scan is about, with its registration; or why it cannot be checked in."""
     event = context.event_state
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
-    owner = event.seat_owners.get(body.seat)
+    owner = event.ticket_owners.get(body.ticket_number)
     found = event.registrations.get(owner) if owner else None
-    seat = active_seat(found, body.seat) if found else None
-    if found is None or seat is None:
-        return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
-    if seat.holder != body.holder:
+    ticket = active_ticket(found, body.ticket_number) if found else None
+    if found is None or ticket is None:
+        return refused(Refusal.UNKNOWN_TICKET, f"there is no active seat {body.ticket_number}")
+    if ticket.holder != body.holder:
         return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
-    if methods.is_practice(found):
-        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the ticket")
+    if methods.is_test_mode(found):
+        return refused(Refusal.TEST_MODE_TICKET, "no money was paid for the ticket")
     if found.status is not RegistrationStatus.CONFIRMED:
         return refused(Refusal.NOT_CONFIRMED, f"the registration is {found.status}")
-    return found, seat
+    return found, ticket
 
 
 def after_change(context: Context, before: Registration, **changes: object) -> Registration:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import fields, replace
 
 from veltrix.domain.commands import (
     CancelEvent,
@@ -25,6 +24,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.event_validation import check_change, check_spec
 from veltrix.domain.rules.legacy.recorded_faults import recorded
+from veltrix.domain.values import fields_of, replace
 
 
 def create_event(context: Context, body: CreateEvent) -> StepResult:
@@ -47,7 +47,7 @@ def create_event(context: Context, body: CreateEvent) -> StepResult:
 
 
 def change_event(context: Context, body: ChangeEvent) -> StepResult:
-    """Replace the specification, if it did not change meanwhile and nobody loses a seat or category."""
+    """Replace the specification, if it did not change meanwhile and nobody loses a seat or ticket type."""
     event = context.event
     if event.version != body.if_version:
         return refused(
@@ -125,13 +125,13 @@ def continue_promotions(context: Context, body: ContinuePromotions) -> StepResul
 
 
 def changed_fields(before: EventSpec, after: EventSpec) -> str:
-    """The names of the changed fields, so that consumers need no history to know what changed.
+    """The stored names of the changed fields, so that consumers need no history to know what changed.
 
     Compares them as text, because the order of a question's choices matters.
     """
     return ",".join(
-        field.name
-        for field in fields(after)
+        field.stored_name
+        for field in fields_of(EventSpec)
         if repr(getattr(before, field.name)) != repr(getattr(after, field.name))
     )
 

@@ -4,8 +4,6 @@ for several dates."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET
 
 from veltrix.domain.commands import RecordPayment, Transfer
@@ -15,6 +13,7 @@ from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.refunds import bought_ms
 from veltrix.domain.rules.legacy.steps import by_organizer, guests, online
+from veltrix.domain.values import replace
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:

@@ -8,7 +8,7 @@ several dates is the exception: other processes may decide them, so whoever know
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -33,19 +33,20 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.invoicing import (
     KEPT_IN_PART,
-    box_of,
     invoice_lines,
     is_shared,
     open_invoice,
-    passed_seats,
+    passed_tickets,
+    payload_of,
     says_the_same,
     total_of,
     was_shared,
-    without_seats,
+    without_tickets,
 )
 from veltrix.domain.rules.legacy.passes import service_time
 from veltrix.domain.rules.legacy.steps.common import after_change, find_any_registration
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 
 INVOICES: Final = 7
 """The rules version from which on people get invoices."""
@@ -82,19 +83,19 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     found = find_any_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
-    if methods.is_practice(found):
+    if methods.is_test_mode(found):
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
     corrects = context.envelope.actor is Actor.SYSTEM and context.state.rules_version >= CORRECTED_ON_REQUEST
     if len(found.invoices or ()) >= limits.INVOICES_ASKED_MAX and not corrects:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
     after = after_change(context, found)
     others = _Others(body.others or (), body.others_paid_minor or 0)
-    head = _Head(body.prefix, body.language, after.holder, body.box, others, body.elsewhere or ())
+    head = _Head(body.prefix, body.language, after.holder, body.payload, others, body.elsewhere or ())
     if corrects:  # the first one is that of the order
         holder = found.invoices[-1].holder if found.invoices else 1
-        head = replace(head, holder=holder, elsewhere=passed_seats(found))
+        head = replace(head, holder=holder, elsewhere=passed_tickets(found))
     _write(context.event_state, after, context.now_ms, head, context.state.rules_version)
     if after.invoices == found.invoices:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")
@@ -124,14 +125,14 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
     charged = invoice_lines(event.event, after, last.language, rules_version)
     same = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
     if not same or (rules_version >= KEPT_IN_PART and _thanks_for_nothing(fact, after, last)):
-        head = _Head(last.prefix, last.language, last.holder, others=others, elsewhere=passed_seats(after))
+        head = _Head(last.prefix, last.language, last.holder, others=others, elsewhere=passed_tickets(after))
         _write(event, after, now_ms, head, rules_version)
 
 
 def _copied(last: Invoice) -> _Others:
     """What a correction took over from the invoice before, until rules version 8. That was wrong from an
     event's thousandth ticket on, which was charged once more with every change. Old logs replay so."""
-    lines = tuple(line for line in last.lines if line.seats[0] >= LEGACY_INVOICE_DATE_OFFSET)
+    lines = tuple(line for line in last.lines if line.ticket_numbers[0] >= LEGACY_INVOICE_DATE_OFFSET)
     return _Others(lines, last.others_paid_minor or 0)
 
 
@@ -164,8 +165,8 @@ def _write_wished(event: EventState, after: Registration, now_ms: int, rules_ver
         after.status is RegistrationStatus.HELD and awaits_money
     ):
         lines = invoice_lines(event.event, after, wish.language, rules_version)
-        if any(line.price_minor for line in lines) and not methods.is_practice(after):
-            head = _Head(wish.prefix, wish.language, after.holder, wish.box)
+        if any(line.price_minor for line in lines) and not methods.is_test_mode(after):
+            head = _Head(wish.prefix, wish.language, after.holder, wish.payload)
             _write(event, after, now_ms, head, rules_version)
 
 
@@ -177,20 +178,25 @@ def pass_on_invoice(decided: StepResult) -> None:
     if given is None or given.previous is None or received is None or received.registration is None:
         return
     before, new = given.previous, received.registration
-    invoice, ticket = open_invoice(before), given.seat
+    invoice, ticket = open_invoice(before), given.ticket_number
     if invoice is None:
         return
-    going = [seat for seat in before.seats if seat.active and seat.number == ticket]
-    going += [seat for seat in before.seats if seat.active and seat.addon and seat.addon.ticket == ticket]
-    numbers = {old.number: seat.number for old, seat in zip(going, new.seats, strict=True)}
+    going = [item for item in before.items if item.active and item.number == ticket]
+    going += [item for item in before.items if item.active and item.addon and item.addon.ticket == ticket]
+    numbers = {old.number: ticket.number for old, ticket in zip(going, new.items, strict=True)}
     lines = tuple(
-        replace(line, seats=tuple(numbers[seat] for seat in line.seats if seat in numbers))
+        replace(
+            line,
+            ticket_numbers=tuple(
+                numbers[ticket_number] for ticket_number in line.ticket_numbers if ticket_number in numbers
+            ),
+        )
         for line in invoice.lines
-        if not numbers.keys().isdisjoint(line.seats)
+        if not numbers.keys().isdisjoint(line.ticket_numbers)
     )
     if lines:
-        box = box_of(before)
-        new.invoices = (replace(invoice, lines=lines, box=box, received=True, holder=0),)
+        payload = payload_of(before)
+        new.invoices = (replace(invoice, lines=lines, payload=payload, received=True, holder=0),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +207,7 @@ class _Head:
     prefix: str
     language: str
     holder: int
-    box: EncryptedPayload | UnsetType = UNSET
+    payload: EncryptedPayload | UnsetType = UNSET
     others: _Others = _NO_OTHERS
     elsewhere: Sequence[int] = ()
 
@@ -214,10 +220,10 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
     before = written if rules_version >= AFTER_GIVING_BACK else []
     lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), before)
     if rules_version >= IN_PARTS:
-        lines, holds = without_seats(lines, head.elsewhere), _part_of(holds, head.elsewhere)
+        lines, holds = without_tickets(lines, head.elsewhere), _part_of(holds, head.elsewhere)
     if holds is not None:
         cancellation = replace(holds, number=number, date=date, cancels=True, about=holds.name)
-        cancellation = replace(cancellation, due=UNSET, received=UNSET, box=UNSET, version=after.version)
+        cancellation = replace(cancellation, due=UNSET, received=UNSET, payload=UNSET, version=after.version)
         written.append(cancellation)
         number += 1
     replaced = written[-1] if written and written[-1].cancels else None
@@ -233,7 +239,7 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
                 number,
                 head.prefix,
                 date,
-                after.seats[0].currency,
+                after.items[0].currency,
                 lines,
                 spec.title.best(head.language),
                 starts,
@@ -243,7 +249,7 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
                 paid_minor,
                 UNSET if due_ms is None else _local_date(spec, due_ms),
                 about=UNSET if replaced is None else replaced.about,
-                box=head.box,
+                payload=head.payload,
                 version=after.version,
                 others_paid_minor=others.paid_minor or UNSET,
                 partly=UNSET if replaced is None else replaced.partly,
@@ -262,10 +268,15 @@ def _dated(
 ) -> tuple[tuple[InvoiceLine, ...], str, str]:
     """All lines, and when the service starts and ends. What is kept stays at its time in the documents
     `before`: a date may have moved since somebody gave it back."""
-    had = {seat: line.day for each in before for line in each.lines for seat in line.seats}
+    had = {
+        ticket_number: line.day
+        for each in before
+        for line in each.lines
+        for ticket_number in line.ticket_numbers
+    }
 
     def day_of(line: InvoiceLine, present: str) -> str:
-        return (had.get(line.seats[0]) if line.kept else None) or present
+        return (had.get(line.ticket_numbers[0]) if line.kept else None) or present
 
     if others:
         lines = (*(replace(line, day=service[0][: len("2031-03-18")]) for line in own), *others)
@@ -282,7 +293,7 @@ def _dated(
 
 def _part_of(holds: Invoice | None, elsewhere: Sequence[int]) -> Invoice | None:
     """What a registration cancels of the invoice that holds; None if all of it is left to others."""
-    lines = () if holds is None else without_seats(holds.lines, elsewhere)
+    lines = () if holds is None else without_tickets(holds.lines, elsewhere)
     if holds is None or not lines:
         return None
     return replace(holds, lines=lines, partly=holds.received is True or lines != holds.lines or UNSET)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -12,6 +11,7 @@ from msgspec import UNSET
 from veltrix.domain.orders.registration import Money, Payment
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.payers import first_of, sum_minor, without_parts
+from veltrix.domain.values import replace
 
 DATED_MONEY: Final = 7
 """The rules version from which on it is known when money came, and what was given back."""

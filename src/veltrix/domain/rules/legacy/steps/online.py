@@ -6,7 +6,6 @@ places stay held: the provider closes it first, and only then the hold ends.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -50,7 +49,8 @@ from veltrix.domain.rules.legacy.steps.bookings import is_incomplete
 from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
 from veltrix.domain.rules.legacy.steps.money import without_returned
 from veltrix.domain.rules.legacy.steps.payments import LATE_MONEY
-from veltrix.domain.rules.legacy.steps.practice import becomes_real, made_real, mixture_refused, practised
+from veltrix.domain.rules.legacy.steps.test_mode import becomes_real, in_test_mode, made_real, mixture_refused
+from veltrix.domain.values import replace
 
 OWED_TOLD: Final = 8
 """The rules version from which on people are told of a refund that the organizer still has to send."""
@@ -71,9 +71,9 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")
     if terms is None or terms.online is None:
         return refused(Refusal.PAYMENT_REFUSED, "online payment is not offered")
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not pay for the registration")
-    mixture = mixture_refused(found, practice=body.practice is True)
+    mixture = mixture_refused(found, test_mode=body.test_mode is True)
     if mixture is not None:
         return mixture
     payment = settling.payment_of(found)
@@ -88,7 +88,7 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
     opened = OpenedPayment(body.payment, due_minor)
     if context.state.rules_version >= settling.ONLY_AS_ASKED:
-        opened = replace(opened, not_for=settling.passed_on_seats(found) or UNSET)
+        opened = replace(opened, not_for=settling.passed_on_tickets(found) or UNSET)
     after = after_change(context, found, payment=replace(payment, opened=opened))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = PAYMENT_OPENED
@@ -145,10 +145,10 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     found = context.event_state.registrations.get(body.registration)
     if found is not None and found.status is RegistrationStatus.DELETED:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
-    practice = body.practice is True
+    test_mode = body.test_mode is True
     real = found is not None and becomes_real(context, found, body)
     checked = found is not None and body.amount_minor >= 0 and not real
-    mixture = mixture_refused(found, practice=practice) if found is not None and checked else None
+    mixture = mixture_refused(found, test_mode=test_mode) if found is not None and checked else None
     if mixture is not None and not context.by_registrant:
         return mixture
     decided = settling.record_payment(context, body)
@@ -170,7 +170,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
             fact.reason = PAID_AFTER_EVENT_CANCELLED
         if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
             after.payment = replace(after.payment, opened=UNSET)
-    return practised(decided) if practice else made_real(decided, body.registration) if real else decided
+    return in_test_mode(decided) if test_mode else made_real(decided, body.registration) if real else decided
 
 
 def return_money(context: Context, body: ReturnMoney) -> StepResult:
@@ -188,16 +188,16 @@ def return_money(context: Context, body: ReturnMoney) -> StepResult:
     late = context.state.rules_version >= LATE_MONEY
     if body.keep:
         binds = context.state.rules_version >= PROMISES_KEPT
-        seats = with_rest_kept(
+        tickets = with_rest_kept(
             found, promised_for_gone(context.event.spec, found) if binds else None, late=late
         )
     elif body.percent is not UNSET and not cancelled:
-        seats = with_less_to_pay(found, body.percent)
+        tickets = with_less_to_pay(found, body.percent)
     else:
-        seats = with_money_returned(found, cancelled=cancelled, late=late)
-    if seats == found.seats:
+        tickets = with_money_returned(found, cancelled=cancelled, late=late)
+    if tickets == found.items:
         return accepted()
-    after = after_change(context, found, seats=seats)
+    after = after_change(context, found, items=tickets)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     tells = context.state.rules_version >= OWED_TOLD and is_owed_by_organizer(after)
     fact.reason = MONEY_KEPT if body.keep else REFUND_OWED if tells else REFUND_DECIDED
@@ -246,9 +246,11 @@ def _hold_until(after: Registration, until_ms: int) -> None:
     first_ms = after.hold_deadline_ms
     after.set_tickets(
         tuple(
-            replace(seat, addon=replace(seat.addon, until_ms=until_ms))
-            if seat.addon is not UNSET and seat.held_until_ms is not None and seat.held_until_ms == first_ms
-            else seat
-            for seat in after.seats
+            replace(ticket, addon=replace(ticket.addon, until_ms=until_ms))
+            if ticket.addon is not UNSET
+            and ticket.held_until_ms is not None
+            and ticket.held_until_ms == first_ms
+            else ticket
+            for ticket in after.items
         )
     )

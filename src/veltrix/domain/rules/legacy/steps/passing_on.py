@@ -7,8 +7,6 @@ theirs.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, Transfer
@@ -20,6 +18,7 @@ from veltrix.domain.rules.legacy.refunds import set_kept
 from veltrix.domain.rules.legacy.steps import since_4
 from veltrix.domain.rules.legacy.steps.common import after_change
 from veltrix.domain.rules.legacy.steps.payments import after_repricing
+from veltrix.domain.values import replace
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
@@ -31,28 +30,35 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel as before, but a contact cannot return tickets that were passed on and stayed in the party."""
     decided = since_4.cancel(context, body)
     found = context.event_state.registrations.get(body.registration)
-    if not decided.facts or found is None or not context.by_registrant or context.envelope.seat is not None:
+    if (
+        not decided.facts
+        or found is None
+        or not context.by_registrant
+        or context.envelope.ticket_number is not None
+    ):
         return decided
     others = _of_others(found)
     if not others:
         return decided
-    if body.seat is not None:
-        if body.seat in others:
-            return refused(Refusal.UNKNOWN_SEAT, f"ticket {body.seat} was passed on")
+    if body.ticket_number is not None:
+        if body.ticket_number in others:
+            return refused(Refusal.UNKNOWN_TICKET, f"ticket {body.ticket_number} was passed on")
         return decided
-    own = [seat for seat in found.active_tickets() if seat.number not in others]
+    own = [ticket for ticket in found.active_tickets() if ticket.number not in others]
     if not own:
         return accepted()
     after = after_change(context, found)
-    after.seats = tuple(replace(seat, active=False) if seat in own else seat for seat in found.seats)
-    numbers = {seat.number for seat in own}
+    after.items = tuple(replace(ticket, active=False) if ticket in own else ticket for ticket in found.items)
+    numbers = {ticket.number for ticket in own}
     set_kept(context.event.spec, found, after, numbers, context.now_ms)
-    fact = context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=own[0].number)
+    fact = context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=own[0].number)
     return after_repricing(context, fact)
 
 
 def _of_others(found: Registration) -> set[int]:
     """The seats of tickets that were passed on and stayed in the party, with their add-ons."""
-    tickets = {seat.number for seat in found.tickets() if seat.person is not UNSET and seat.is_transferred}
-    addons = {seat.number for seat in found.seats if seat.addon and seat.addon.ticket in tickets}
+    tickets = {
+        ticket.number for ticket in found.tickets() if ticket.person is not UNSET and ticket.is_transferred
+    }
+    addons = {ticket.number for ticket in found.items if ticket.addon and ticket.addon.ticket in tickets}
     return tickets | addons

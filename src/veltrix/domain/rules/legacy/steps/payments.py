@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET, UnsetType
@@ -42,6 +41,7 @@ from veltrix.domain.rules.legacy.steps import until_3 as before
 from veltrix.domain.rules.legacy.steps.addons import addon_conflict, is_addon_to
 from veltrix.domain.rules.legacy.steps.admission import person_refused
 from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
+from veltrix.domain.values import replace
 
 LATE_MONEY: Final = 8
 """The rules version from which on organizers decide about money that came after the time to pay."""
@@ -104,12 +104,12 @@ def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
         return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
     if context.by_registrant and _organizer_confirms(context, found):
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = after_change(context, found, status=RegistrationStatus.CONFIRMED)
     after.external_ref = body.external_ref or found.external_ref
     after.set_tickets(
-        tuple(seat if seat.held_until_ms is None else given_addon(seat) for seat in found.seats)
+        tuple(ticket if ticket.held_until_ms is None else given_addon(ticket) for ticket in found.items)
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
@@ -117,7 +117,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
 def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold before it expires. A ticket's link does not give access to the other tickets."""
     decided = before.release_hold(context, body)
-    if decided.refusal is None and context.envelope.seat is not None:
+    if decided.refusal is None and context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     return decided
 
@@ -172,11 +172,13 @@ def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int]
     if found.status is RegistrationStatus.HELD and found.hold_deadline_ms is not None:
         after.hold_number += 1
         after.hold_deadline_ms = new_end_ms(found.hold_deadline_ms)
-    seats = list(found.seats)
-    for index, seat in enumerate(seats):
-        if seat.addon and seat.held_until_ms is not None:
-            seats[index] = replace(seat, addon=replace(seat.addon, until_ms=new_end_ms(seat.held_until_ms)))
-    after.set_tickets(tuple(seats))
+    tickets = list(found.items)
+    for index, ticket in enumerate(tickets):
+        if ticket.addon and ticket.held_until_ms is not None:
+            tickets[index] = replace(
+                ticket, addon=replace(ticket.addon, until_ms=new_end_ms(ticket.held_until_ms))
+            )
+    after.set_tickets(tuple(tickets))
     return after
 
 
@@ -200,8 +202,10 @@ def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     after = after_change(context, found)
     after.set_tickets(
         tuple(
-            seat if seat.held_until_ms is None or left_ms(seat.held_until_ms) > 0 else expired_addon(seat)
-            for seat in found.seats
+            ticket
+            if ticket.held_until_ms is None or left_ms(ticket.held_until_ms) > 0
+            else expired_addon(ticket)
+            for ticket in found.items
         )
     )
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
@@ -220,7 +224,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
     payment = found.payment if found.payment is not UNSET else Payment(PaymentMethod.TRANSFER)
     paid_minor = payment.paid_minor + body.amount_minor
-    if not 0 <= paid_minor <= limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX:
+    if not 0 <= paid_minor <= limits.PRICE_MAX_MINOR * limits.TICKETS_PER_REGISTRATION_MAX:
         return refused(Refusal.PAYMENT_REFUSED, f"{payment.paid_minor} is paid; {body.amount_minor} is not")
     after = after_change(context, found, payment=replace(payment, paid_minor=paid_minor))
     after.external_ref = body.reference or found.external_ref
@@ -238,14 +242,14 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
             RegistrationStatus.CONFIRMED,
             LATE_PAYMENT,
         )
-        after.seats = tuple(
-            expired_addon(seat) if seat.active and seat.addon else seat for seat in after.seats
+        after.items = tuple(
+            expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.items
         )
         if context.state.rules_version >= LATE_MONEY:  # it is for the tickets after all
-            after.seats = tuple(
-                replace(seat, kept_minor=UNSET) if seat.active else seat for seat in after.seats
+            after.items = tuple(
+                replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in after.items
             )
-        for pool, count in context.event_state.need_of(_categories(after.tickets())):
+        for pool, count in context.event_state.need_of(_ticket_types(after.tickets())):
             free[pool] -= count
     if after.status is RegistrationStatus.CONFIRMED:
         after.set_tickets(_with_paid_addons(context, after, free if amount_minor > 0 else None))
@@ -277,7 +281,7 @@ def is_paid(held: Registration) -> bool:
 def owed_first(found: Registration) -> int:
     """What all its places cost but the add-ons that are held, and what is kept of those given back."""
     price_minor = sum(
-        seat.price_minor for seat in found.seats if seat.has_place and seat.held_until_ms is None
+        ticket.price_minor for ticket in found.items if ticket.has_place and ticket.held_until_ms is None
     )
     return price_minor + methods.kept_minor(found)
 
@@ -288,15 +292,15 @@ def can_return(context: Context, found: Registration, person: str) -> bool:
     event, tickets = context.event_state, found.tickets()
     if found.status is not RegistrationStatus.EXPIRED or found.payment is UNSET or person != found.person:
         return False
-    if found.visit is not UNSET:  # its card has the visit again
+    if found.visit is not UNSET:  # its pass has the visit again
         return False
     if event.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return False
     if context.now_ms >= event.event.spec.planned_end_ms() or person_refused(context, person, len(tickets)):
         return False
-    if found.payment.paid_minor < sum(seat.price_minor for seat in tickets):
+    if found.payment.paid_minor < sum(ticket.price_minor for ticket in tickets):
         return False
-    uses = Counter(seat.code for seat in tickets if seat.code is not UNSET)
+    uses = Counter(ticket.code for ticket in tickets if ticket.code is not UNSET)
     if found.access_code is not None:
         uses[found.access_code] += 1
     for name, count in uses.items():
@@ -304,7 +308,7 @@ def can_return(context: Context, found: Registration, person: str) -> bool:
         most = None if code is None else code.uses
         if most is not None and times_used(event.code_uses, name) + count > most:
             return False
-    need = event.need_of(_categories(tickets))
+    need = event.need_of(_ticket_types(tickets))
     return fits(event, need) and not must_queue_where_short(event, need)
 
 
@@ -314,48 +318,50 @@ def _with_paid_addons(
     """The seats of a registration. If it is confirmed, it has the add-ons that its money is enough for, in
     their order: those that are held, and with `free` seats also those whose hold has ended."""
     if found.payment is UNSET or found.status is not RegistrationStatus.CONFIRMED:
-        return found.seats
+        return found.items
     left_minor = found.payment.paid_minor - owed_first(found)
-    seats = list(found.seats)
-    for index, seat in enumerate(seats):
-        if seat.addon is UNSET or seat.price_minor > left_minor:
+    tickets = list(found.items)
+    for index, ticket in enumerate(tickets):
+        if ticket.addon is UNSET or ticket.price_minor > left_minor:
             continue
-        if seat.held_until_ms is None:
-            if free is None or not _can_return_addon(context, seats, seat, free):
+        if ticket.held_until_ms is None:
+            if free is None or not _can_return_addon(context, tickets, ticket, free):
                 continue
-            for pool, count in context.event_state.need_of((seat.category,)):
+            for pool, count in context.event_state.need_of((ticket.ticket_type,)):
                 free[pool] -= count
-        seats[index] = given_addon(seat)
-        left_minor -= seat.price_minor
-    return tuple(seats)
+        tickets[index] = given_addon(ticket)
+        left_minor -= ticket.price_minor
+    return tuple(tickets)
 
 
-def _can_return_addon(context: Context, seats: list[Ticket], seat: Ticket, free: dict[str, int]) -> bool:
+def _can_return_addon(context: Context, tickets: list[Ticket], item: Ticket, free: dict[str, int]) -> bool:
     """Whether an add-on that was not paid in time can have its place again."""
-    if seat.addon is UNSET or seat.addon.status is not AddOnStatus.EXPIRED:
+    if item.addon is UNSET or item.addon.status is not AddOnStatus.EXPIRED:
         return False
-    number, need = seat.addon.ticket, context.event_state.need_of((seat.category,))
-    ticket = next(each for each in seats if each.number == number)
-    others = [each.category for each in seats if each.active and is_addon_to(each, number)]
+    number, need = item.addon.ticket, context.event_state.need_of((item.ticket_type,))
+    ticket = next(each for each in tickets if each.number == number)
+    others = [each.ticket_type for each in tickets if each.active and is_addon_to(each, number)]
     return (
         ticket.active
-        and addon_conflict(context, ticket.category, others, seat.category) is None
+        and addon_conflict(context, ticket.ticket_type, others, item.ticket_type) is None
         and has_room(free, need)
         and not must_queue_where_short(context.event_state, need, free)
     )
 
 
-def _categories(seats: list[Ticket]) -> tuple[str, ...]:
-    return tuple(seat.category for seat in seats)
+def _ticket_types(tickets: list[Ticket]) -> tuple[str, ...]:
+    return tuple(ticket.ticket_type for ticket in tickets)
 
 
-def given_addon(seat: Ticket) -> Ticket:
+def given_addon(ticket: Ticket) -> Ticket:
     """The add-on with its place, no longer held."""
-    assert seat.addon is not UNSET
-    return replace(seat, active=True, addon=replace(seat.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
+    assert ticket.addon is not UNSET
+    return replace(ticket, active=True, addon=replace(ticket.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
 
 
-def expired_addon(seat: Ticket) -> Ticket:
+def expired_addon(ticket: Ticket) -> Ticket:
     """The add-on without its place, because it was not paid in time."""
-    assert seat.addon is not UNSET
-    return replace(seat, active=False, addon=replace(seat.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET))
+    assert ticket.addon is not UNSET
+    return replace(
+        ticket, active=False, addon=replace(ticket.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET)
+    )

@@ -19,13 +19,13 @@ CHOSEN_PRICES: Final = 7
 
 def price_refused(context: Context, body: Register) -> StepResult | None:
     """Why a price that somebody chose is not accepted. Organizers are not bound by the minimum."""
-    for key, price_minor in zip(body.categories, _chosen(context, body), strict=False):
-        category = context.event.spec.ticket_type(key)
-        if price_minor is None or category is None:
+    for key, price_minor in zip(body.ticket_types, _chosen(context, body), strict=False):
+        ticket_type = context.event.spec.ticket_type(key)
+        if price_minor is None or ticket_type is None:
             continue
-        if category.minimum_minor is None:
+        if ticket_type.minimum_minor is None:
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
-        least_minor = category.minimum_minor if context.by_registrant else 0
+        least_minor = ticket_type.minimum_minor if context.by_registrant else 0
         if not least_minor <= price_minor <= limits.PRICE_MAX_MINOR:
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} costs at least {least_minor}")
     return None
@@ -33,9 +33,9 @@ def price_refused(context: Context, body: Register) -> StepResult | None:
 
 def set_chosen_prices(context: Context, body: Register, tickets: Sequence[Ticket]) -> None:
     """Give new tickets the prices that people chose for them."""
-    for seat, price_minor in zip(tickets, _chosen(context, body), strict=False):
+    for ticket, price_minor in zip(tickets, _chosen(context, body), strict=False):
         if price_minor is not None:
-            seat.price_minor = price_minor
+            ticket.price_minor = price_minor
 
 
 def _chosen(context: Context, body: Register) -> tuple[int | None, ...]:

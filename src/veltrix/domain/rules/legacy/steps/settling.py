@@ -7,7 +7,6 @@ payment for it waits for the organizer's decision, nor when almost everything is
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -30,7 +29,13 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
-from veltrix.domain.rules.legacy.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
+from veltrix.domain.rules.legacy.payers import (
+    PAYERS_KNOWN,
+    follows_tickets,
+    going_back,
+    sum_minor,
+    with_payer,
+)
 from veltrix.domain.rules.legacy.refunds import PROMISES_KEPT, percent_back, refund_minor
 from veltrix.domain.rules.legacy.seating import hold_end_ms
 from veltrix.domain.rules.legacy.steps import payments as before
@@ -38,6 +43,7 @@ from veltrix.domain.rules.legacy.steps.common import after_change
 from veltrix.domain.rules.legacy.steps.money import DATED_MONEY, with_money, with_returned, without_money
 from veltrix.domain.rules.legacy.steps.payments import after_payment, can_return, owed_first
 from veltrix.domain.state import EventState
+from veltrix.domain.values import replace
 
 SENT_BACK: Final = 8
 """The rules version from which on a refund by transfer is known as that, however the money had come."""
@@ -76,13 +82,13 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     elif own_minor:
         payment = _with_amount(context, payment, body, own_minor)
     after = after_change(context, found, payment=_answered(payment, body.question or ""))
-    after.seats = _paid_seats(context, found, body, own_minor)
+    after.items = _paid_tickets(context, found, body, own_minor)
     after.external_ref = body.reference or found.external_ref
     went_back = not body.mistaken or context.state.rules_version < PROMISES_KEPT
     lets_off = bool(body.accept_less)
     if own_minor < 0 and went_back and context.state.rules_version >= DATED_MONEY:
         promised = _undone(context, found)
-        after.seats = _less_kept(after, promised)
+        after.items = _less_kept(after, promised)
         if promised is not None and context.state.rules_version >= PROMISES_KEPT:
             lets_off = False  # less is kept of the price already
     if lets_off:
@@ -102,7 +108,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
 def _wrong_amount(context: Context, payment: Payment, body: RecordPayment) -> str:
     """Why this amount cannot be recorded; empty if it can. A provider returns only its own payment, which a
     ticket may have taken along a moment ago."""
-    most_minor = limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX
+    most_minor = limits.PRICE_MAX_MINOR * limits.TICKETS_PER_REGISTRATION_MAX
     if not 0 <= payment.paid_minor + body.amount_minor <= most_minor:
         return f"{payment.paid_minor} is paid; {body.amount_minor} is not"
     if len(payment.money or ()) >= limits.MONEY_SOURCES_MAX and body.amount_minor > 0:
@@ -127,13 +133,13 @@ def _with_amount(context: Context, payment: Payment, body: RecordPayment, amount
     return with_money(payment, Money(body.source, amount_minor, body.reference, at_ms))
 
 
-def _paid_seats(
+def _paid_tickets(
     context: Context, found: Registration, body: RecordPayment, amount_minor: int
 ) -> tuple[Ticket, ...]:
     """The seats after so much of this money has arrived. That of a failed refund pays for nothing new."""
     is_new = amount_minor > 0 and not body.refund_failed and found.status is not RegistrationStatus.CANCELLED
     if not is_new or body.source is UNSET or context.state.rules_version < PAYERS_KNOWN:
-        return found.seats
+        return found.items
     return with_payer(found, Money(body.source, amount_minor, body.reference))
 
 
@@ -141,7 +147,7 @@ def _owed(found: Registration, body: RecordPayment) -> list[Money]:
     """What a refund that names no payment is taken from first: the money that is to go back, and of that last
     what may still go back by itself."""
     named = body.reference and any(each.reference == body.reference for each in payment_of(found).money or ())
-    if named or body.mistaken or body.moved or not follows_seats(found):
+    if named or body.mistaken or body.moved or not follows_tickets(found):
         return []
     return sorted(going_back(found), key=lambda each: each.source is MoneySource.PROVIDER)
 
@@ -159,32 +165,39 @@ def _less_kept(found: Registration, promised: int | None) -> tuple[Ticket, ...]:
     """The seats after a refund. What went back of places that were given back, or of a cancelled event, is
     not owed again. What was `promised` for a cancelled event is."""
     missing_minor = methods.total_minor(found) - payment_of(found).paid_minor
-    seats = list(found.seats)
-    for index, seat in enumerate(seats):
-        kept_minor = most_minor = seat.kept_minor or 0
-        if seat.kept_minor is UNSET and promised is not None and found.status in SEATED and seat.has_place:
-            kept_minor = seat.price_minor
-            most_minor = kept_minor - refund_minor(kept_minor, promised, seat.currency)
+    tickets = list(found.items)
+    for index, ticket in enumerate(tickets):
+        kept_minor = most_minor = ticket.kept_minor or 0
+        if (
+            ticket.kept_minor is UNSET
+            and promised is not None
+            and found.status in SEATED
+            and ticket.has_place
+        ):
+            kept_minor = ticket.price_minor
+            most_minor = kept_minor - refund_minor(kept_minor, promised, ticket.currency)
         if kept_minor and missing_minor > 0:
             less_minor = min(kept_minor, missing_minor)
-            seats[index] = replace(seat, kept_minor=min(kept_minor - less_minor, most_minor))
+            tickets[index] = replace(ticket, kept_minor=min(kept_minor - less_minor, most_minor))
             missing_minor -= less_minor
-    return tuple(seats)
+    return tuple(tickets)
 
 
 def _let_off(found: Registration) -> tuple[Ticket, ...]:
     """The seats at prices that are paid. What is missing is taken off the last ones."""
-    seats = list(found.seats)
+    tickets = list(found.items)
     if found.status not in SEATED and found.status is not RegistrationStatus.EXPIRED:
-        return found.seats
-    price_minor = sum(seat.price_minor for seat in seats if seat.has_place) + methods.kept_minor(found)
+        return found.items
+    price_minor = sum(ticket.price_minor for ticket in tickets if ticket.has_place) + methods.kept_minor(
+        found
+    )
     missing_minor = max(0, price_minor - payment_of(found).paid_minor)
-    for index in range(len(seats) - 1, -1, -1):
-        if seats[index].has_place:
-            less_minor = min(missing_minor, seats[index].price_minor)
-            seats[index] = replace(seats[index], price_minor=seats[index].price_minor - less_minor)
+    for index in range(len(tickets) - 1, -1, -1):
+        if tickets[index].has_place:
+            less_minor = min(missing_minor, tickets[index].price_minor)
+            tickets[index] = replace(tickets[index], price_minor=tickets[index].price_minor - less_minor)
             missing_minor -= less_minor
-    return tuple(seats)
+    return tuple(tickets)
 
 
 def passed_on_from(
@@ -192,18 +205,23 @@ def passed_on_from(
 ) -> Iterator[tuple[str, Registration | None]]:
     """The registrations that tickets of this one became when they were passed on, and what those became. None
     for one that is not loaded. Seats with a number in `not_for` are left out."""
-    for seat in giver.seats if depth < limits.PASSED_ON_FOLLOWED else ():
-        if seat.passed_on is True and not seat.active and seat.addon is UNSET and seat.number not in not_for:
-            identity = received_id(giver.id, seat.number)
+    for ticket in giver.items if depth < limits.PASSED_ON_FOLLOWED else ():
+        if (
+            ticket.passed_on is True
+            and not ticket.active
+            and ticket.addon is UNSET
+            and ticket.number not in not_for
+        ):
+            identity = received_id(giver.id, ticket.number)
             taker = event.registrations.get(identity)
             yield identity, taker
             if taker is not None:
                 yield from passed_on_from(event, taker, depth + 1)
 
 
-def passed_on_seats(giver: Registration) -> tuple[int, ...]:
+def passed_on_tickets(giver: Registration) -> tuple[int, ...]:
     """The numbers of the seats that others have now."""
-    return tuple(seat.number for seat in giver.seats if seat.passed_on is True)
+    return tuple(ticket.number for ticket in giver.items if ticket.passed_on is True)
 
 
 def _not_for(context: Context, giver: Registration, body: RecordPayment) -> tuple[int, ...]:
@@ -213,7 +231,7 @@ def _not_for(context: Context, giver: Registration, body: RecordPayment) -> tupl
         return ()
     opened = payment_of(giver).opened
     if opened is UNSET or opened.id != body.question:
-        return passed_on_seats(giver)
+        return passed_on_tickets(giver)
     return opened.not_for or ()
 
 
@@ -224,7 +242,7 @@ def _owes(context: Context, found: Registration) -> int:
         return max(0, methods.total_minor(found) - paid_minor)
     if found.status not in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
         return 0
-    price_minor = sum(seat.price_minor for seat in found.active_tickets())
+    price_minor = sum(ticket.price_minor for ticket in found.active_tickets())
     if found.status is RegistrationStatus.EXPIRED:
         paid = after_change(context, found, payment=replace(payment_of(found), paid_minor=price_minor))
         if not can_return(context, paid, found.person):
@@ -255,7 +273,7 @@ def _pay_for_passed_on(
         if amount_minor and len(payment_of(taker).money or ()) < limits.MONEY_SOURCES_MAX:
             payment = _with_amount(context, payment_of(taker), body, amount_minor)
             after = after_change(context, taker, payment=payment)
-            after.seats = _paid_seats(context, taker, body, amount_minor)
+            after.items = _paid_tickets(context, taker, body, amount_minor)
             decided = accepted(after_payment(context, after, amount_minor, taker.person))
             if left_minor > amount_minor:
                 decided.then = partial(_pay_for_passed_on, context, body, left_minor - amount_minor, not_for)
@@ -316,15 +334,15 @@ def _reconsider_hold(context: Context, after: Registration) -> bool:
     if after.status is RegistrationStatus.HELD:
         after.hold_number += 1
         after.hold_deadline_ms = until_ms
-    after.set_tickets(tuple(_held_until(seat, until_ms) for seat in after.seats))
+    after.set_tickets(tuple(_held_until(ticket, until_ms) for ticket in after.items))
     return True
 
 
-def _held_until(seat: Ticket, until_ms: int) -> Ticket:
+def _held_until(ticket: Ticket, until_ms: int) -> Ticket:
     """The seat, if it is a held add-on only until this time."""
-    if seat.addon is UNSET or seat.held_until_ms is None or seat.held_until_ms <= until_ms:
-        return seat
-    return replace(seat, addon=replace(seat.addon, until_ms=until_ms))
+    if ticket.addon is UNSET or ticket.held_until_ms is None or ticket.held_until_ms <= until_ms:
+        return ticket
+    return replace(ticket, addon=replace(ticket.addon, until_ms=until_ms))
 
 
 def expire_hold(context: Context, body: ExpireHold) -> StepResult:
@@ -371,10 +389,10 @@ def _nearly_paid_addons(found: Registration) -> dict[int, bool]:
     """Whether each held add-on of a confirmed registration is almost paid, by its number."""
     left_minor = payment_of(found).paid_minor - owed_first(found)
     nearly: dict[int, bool] = {}
-    for seat in found.seats:
-        if seat.held_until_ms is not None:
-            nearly[seat.number] = _is_nearly(left_minor, seat.price_minor)
-            left_minor -= min(left_minor, seat.price_minor) if nearly[seat.number] else 0
+    for ticket in found.items:
+        if ticket.held_until_ms is not None:
+            nearly[ticket.number] = _is_nearly(left_minor, ticket.price_minor)
+            left_minor -= min(left_minor, ticket.price_minor) if nearly[ticket.number] else 0
     return nearly
 
 
@@ -383,16 +401,21 @@ def _expire_addons(context: Context, found: Registration, expired: Fact) -> Step
     assert expired.registration is not None, "it is about this one"
     asked, nearly, spec = payment_of(found).questions, _nearly_paid_addons(found), context.event.spec
     until_ms = spec.planned_end_ms() if asked else spec.planned_start_ms()
-    seats, stays = list(expired.registration.seats), 0
-    for index, (seat, gone) in enumerate(zip(found.seats, expired.registration.seats, strict=True)):
-        if seat.active and not gone.active and (asked or nearly[seat.number]) and until_ms > context.now_ms:
-            assert seat.addon is not UNSET, "only add-ons expire"
-            seats[index] = replace(seat, addon=replace(seat.addon, until_ms=until_ms))
+    tickets, stays = list(expired.registration.items), 0
+    for index, (ticket, gone) in enumerate(zip(found.items, expired.registration.items, strict=True)):
+        if (
+            ticket.active
+            and not gone.active
+            and (asked or nearly[ticket.number])
+            and until_ms > context.now_ms
+        ):
+            assert ticket.addon is not UNSET, "only add-ons expire"
+            tickets[index] = replace(ticket, addon=replace(ticket.addon, until_ms=until_ms))
             stays += 1
     if not stays:
         return accepted(expired)
     after = after_change(context, found, payment=replace(payment_of(found), overdue=True))
-    after.set_tickets(tuple(seats))
-    if all(had.active == has.active for had, has in zip(found.seats, seats, strict=True)):
+    after.set_tickets(tuple(tickets))
+    if all(had.active == has.active for had, has in zip(found.items, tickets, strict=True)):
         return accepted(_held_longer(context, after))
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))

@@ -1,4 +1,4 @@
-"""The steps for registrations since rules version 4: add-ons, guests, and codes for single categories.
+"""The steps for registrations since rules version 4: add-ons, guests, and codes for single ticket types.
 
 People wait only for the pools that are short. Holds and payments are in `payments.py`, steps that did not
 change in `until_3.py`. Each step checks its refusals in the order of precedence.
@@ -7,7 +7,6 @@ change in `until_3.py`. Each step checks its refusals in the order of precedence
 from __future__ import annotations
 
 from collections.abc import Callable, Container
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -58,8 +57,8 @@ from veltrix.domain.rules.legacy.seating import (
 from veltrix.domain.rules.legacy.steps import until_3 as before
 from veltrix.domain.rules.legacy.steps.addons import (
     addon_conflict,
-    addon_seats,
     addon_status,
+    addon_tickets,
     choice_refused,
     chosen_addons,
     is_addon_to,
@@ -73,7 +72,7 @@ from veltrix.domain.rules.legacy.steps.admission import (
     person_refused,
     ticket_code,
 )
-from veltrix.domain.rules.legacy.steps.common import active_seat, after_change, find_registration
+from veltrix.domain.rules.legacy.steps.common import active_ticket, after_change, find_registration
 from veltrix.domain.rules.legacy.steps.invoices import INVOICES
 from veltrix.domain.rules.legacy.steps.money import without_money
 from veltrix.domain.rules.legacy.steps.payments import (
@@ -90,6 +89,7 @@ from veltrix.domain.rules.legacy.steps.payments import (
     release_hold,
 )
 from veltrix.domain.rules.legacy.steps.prices import price_refused, set_chosen_prices
+from veltrix.domain.values import replace
 
 CONFIRMED_ONLY: Final = frozenset({RegistrationStatus.CONFIRMED})
 _UNPAID_LAST: Final = 7
@@ -108,11 +108,11 @@ def register(context: Context, body: Register) -> StepResult:
         or choice_refused(context, body)
         or price_refused(context, body)
         or payment_refused(context, body)
-        or person_refused(context, body.person, len(body.categories))
+        or person_refused(context, body.person, len(body.ticket_types))
     )
     if refusal is None:
         event = context.event_state
-        need = event.need_of(body.categories)
+        need = event.need_of(body.ticket_types)
         if fits(event, need) and not must_queue_where_short(event, need):
             return accepted(_seat_newcomer(context, body))
         waitlist = event.event.spec.waitlist
@@ -149,7 +149,7 @@ def _seat_newcomer(context: Context, body: Register) -> Fact:
 def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A new registration with its add-ons, which get places only if the tickets do."""
     made = before.new_registration(context, body, status)
-    set_chosen_prices(context, body, made.seats)
+    set_chosen_prices(context, body, made.items)
     if body.visit is not UNSET:  # only since version 7
         set_visit(body.visit, made)
     if context.state.rules_version >= INVOICES:
@@ -157,17 +157,17 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
     if context.event.spec.payment is not None:
         made.payment = payment_of(context, body)
     if body.guests is not UNSET:
-        for seat, guest in zip(made.seats, body.guests, strict=False):
+        for ticket, guest in zip(made.items, body.guests, strict=False):
             if guest is not None:
-                seat.box, seat.person = guest.box, guest.person
+                ticket.payload, ticket.person = guest.payload, guest.person
     if body.addons is not UNSET:
         free = None
         if status in SEATED:
             free = context.event_state.free_seats()
-            for pool, count in context.event_state.need_of(body.categories):
+            for pool, count in context.event_state.need_of(body.ticket_types):
                 free[pool] -= count
-        made.seats += tuple(chosen_addons(context, made.seats, body, free))
-    if body.access_code is not None and context.event.spec.codes_by_category:
+        made.items += tuple(chosen_addons(context, made.items, body, free))
+    if body.access_code is not None and context.event.spec.codes_by_ticket_type:
         made.access_code = None  # it counts for each ticket instead
         code = find_code(context.event.spec, body.access_code)
         if code is not None:
@@ -177,19 +177,21 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
 
 def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
     """Use a code for as many tickets as it has uses left. Those that need it come first."""
-    attendees = [[ticket, *addon_seats(made, ticket.number)] for ticket in made.tickets()]
-    covered = [seats for seats in attendees if any(code.applies_to((seat.category,)) for seat in seats)]
+    attendees = [[ticket, *addon_tickets(made, ticket.number)] for ticket in made.tickets()]
+    covered = [
+        tickets for tickets in attendees if any(code.applies_to((ticket.ticket_type,)) for ticket in tickets)
+    ]
     if code.uses is not None:
         locked = context.event_state.locked
-        covered.sort(key=lambda seats: all(seat.category not in locked for seat in seats))
+        covered.sort(key=lambda tickets: all(ticket.ticket_type not in locked for ticket in tickets))
         covered = covered[: code.uses - times_used(context.event_state.code_uses, code.hash)]
-    for seats in covered:
-        seats[0].code = code.hash
-        for seat in seats:
-            if code.applies_to((seat.category,)):
-                seat.code = code.hash
+    for tickets in covered:
+        tickets[0].code = code.hash
+        for item in tickets:
+            if code.applies_to((item.ticket_type,)):
+                item.code = code.hash
                 if code.discount is not None:
-                    seat.price_minor = methods.applied(code.discount, seat.price_minor)
+                    item.price_minor = methods.applied(code.discount, item.price_minor)
 
 
 def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
@@ -200,32 +202,32 @@ def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    ticket = _ticket(context, found, body.seat)
+    ticket = _ticket(context, found, body.ticket_number)
     if ticket is None:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
     event, code = context.event_state, ticket_code(context, ticket)
-    refusal = offer_refused(context, body.category, code)
+    refusal = offer_refused(context, body.ticket_type, code)
     if refusal is not None:
         return refusal
-    theirs = [seat.category for seat in addon_seats(found, ticket.number)]
-    conflict = addon_conflict(context, ticket.category, theirs, body.category)
+    theirs = [item.ticket_type for item in addon_tickets(found, ticket.number)]
+    conflict = addon_conflict(context, ticket.ticket_type, theirs, body.ticket_type)
     if conflict is not None:
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     free = event.free_seats() if found.status in SEATED else None
-    status = addon_status(context, event.need_of((body.category,)), free)
+    status = addon_status(context, event.need_of((body.ticket_type,)), free)
     if status is AddOnStatus.FULL:
-        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    seat = _new_addon(context, found, ticket, body.category, code)
-    seat.addon = AddOn(ticket.number, context.arrival, status)
+        return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
+    item = _new_addon(context, found, ticket, body.ticket_type, code)
+    item.addon = AddOn(ticket.number, context.arrival, status)
     if status is AddOnStatus.GIVEN:
-        seat = addon_with_place(
-            event, found, seat, seat.price_minor, context.now_ms, context.state.rules_version
+        item = addon_with_place(
+            event, found, item, item.price_minor, context.now_ms, context.state.rules_version
         )
     after = after_change(context, found)
-    after.set_tickets((*(each for each in found.seats if each.number != seat.number), seat))
-    return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=seat.number))
+    after.set_tickets((*(each for each in found.items if each.number != item.number), item))
+    return accepted(context.fact(FactKind.ADDON_CHOSEN, after, ticket_number=item.number))
 
 
 def _new_addon(
@@ -233,18 +235,18 @@ def _new_addon(
 ) -> Ticket:
     """The seat of a new add-on. A ticket that had this add-on before gets the same seat again, so that a
     registration cannot grow without end. A seat of which something was kept stays as it is."""
-    category = context.event.spec.ticket_type(key)
-    assert category is not None, "an unknown category is refused"
+    ticket_type = context.event.spec.ticket_type(key)
+    assert ticket_type is not None, "an unknown category is refused"
     numbers = [
-        seat.number
-        for seat in found.seats
-        if is_addon_to(seat, ticket.number) and seat.category == key and not seat.kept_minor
+        item.number
+        for item in found.items
+        if is_addon_to(item, ticket.number) and item.ticket_type == key and not item.kept_minor
     ]
-    number = numbers[0] if numbers else context.event_state.next_seat
-    seat = Ticket(number, key, price_with(code, category), category.currency)
+    number = numbers[0] if numbers else context.event_state.next_ticket_number
+    item = Ticket(number, key, price_with(code, ticket_type), ticket_type.currency)
     if code is not None and code.applies_to((key,)):
-        seat.code = code.hash
-    return seat
+        item.code = code.hash
+    return item
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
@@ -253,99 +255,106 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
-    if found.status is RegistrationStatus.CANCELLED and body.seat is None:
+    if found.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
         return accepted()
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    if body.seat is None:
-        if context.envelope.seat is not None:
-            return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
+    if body.ticket_number is None:
+        if context.envelope.ticket_number is not None:
+            return refused(Refusal.UNKNOWN_TICKET, "a ticket's link cancels only that ticket; name its seat")
         going = found.active_tickets()
     else:
-        seat = active_seat(found, body.seat)
-        if seat is None or not _may_change(context, seat):
-            return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
-        going = [seat, *addon_seats(found, seat.number)]
+        ticket = active_ticket(found, body.ticket_number)
+        if ticket is None or not _may_change(context, ticket):
+            return refused(
+                Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}"
+            )
+        going = [ticket, *addon_tickets(found, ticket.number)]
     spec = context.event.spec  # its times and steps are set since version 7
     if context.by_registrant and not may_return(spec, found, context.now_ms) and _are_theirs(found, going):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
-    if context.by_registrant and any(seat.checked_in_ms is not None for seat in going):
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
-    numbers = {seat.number for seat in going}
-    if all(seat.number in numbers for seat in found.tickets()):
+    if context.by_registrant and any(ticket.checked_in_ms is not None for ticket in going):
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be given back")
+    numbers = {ticket.number for ticket in going}
+    if all(ticket.number in numbers for ticket in found.tickets()):
         after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
         if context.by_registrant:
             set_kept(spec, found, after, numbers, context.now_ms)
         return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after))
     after = after_change(context, found)
-    after.seats = tuple(
-        replace(seat, active=False) if seat.number in numbers else seat for seat in found.seats
+    after.items = tuple(
+        replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in found.items
     )
     if context.by_registrant:
         set_kept(spec, found, after, numbers, context.now_ms)
-    return after_repricing(context, context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=body.seat))
+    return after_repricing(
+        context, context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=body.ticket_number)
+    )
 
 
-def _are_theirs(found: Registration, seats: list[Ticket]) -> bool:
+def _are_theirs(found: Registration, tickets: list[Ticket]) -> bool:
     """Whether one of these places is confirmed. People may always leave a waitlist, and give up a hold."""
     return found.status is RegistrationStatus.CONFIRMED and any(
-        seat.has_place and seat.held_until_ms is None for seat in seats
+        ticket.has_place and ticket.held_until_ms is None for ticket in tickets
     )
 
 
 def move(context: Context, body: Move) -> StepResult:
-    """Move a ticket or an add-on to another category, at its price, if that has a free seat that nobody waits
-    for. A ticket keeps its add-ons, so they must fit the new category."""
+    """Move a ticket or an add-on to another ticket type, at its price, if that has a free seat that nobody
+    waits for. A ticket keeps its add-ons, so they must fit the new ticket type.
+    """
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    if context.envelope.seat is not None:
+    if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    seat = active_seat(found, body.seat)
-    if seat is None:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
-    if context.by_registrant and seat.checked_in_ms is not None:
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    ticket = seat if seat.addon is UNSET else active_seat(found, seat.addon.ticket)
+    item = active_ticket(found, body.ticket_number)
+    if item is None:
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}")
+    if context.by_registrant and item.checked_in_ms is not None:
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be moved")
+    ticket = item if item.addon is UNSET else active_ticket(found, item.addon.ticket)
     assert ticket is not None, "add-ons are cancelled with their ticket"
     code = ticket_code(context, ticket)
-    refusal = offer_refused(context, body.category, code)
+    refusal = offer_refused(context, body.ticket_type, code)
     if refusal is not None:
         return refusal
-    if body.category == seat.category:
+    if body.ticket_type == item.ticket_type:
         return accepted()
-    conflict = move_conflict(context, found, seat, body.category)
+    conflict = move_conflict(context, found, item, body.ticket_type)
     if conflict is not None:
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-    moved = _moved(context, found, seat, body.category, code)
+    moved = _moved(context, found, item, body.ticket_type, code)
     if isinstance(moved, StepResult):
         return moved
     after = after_change(context, found)
-    after.seats = tuple(moved if each is seat else each for each in found.seats)
-    return after_repricing(context, context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat))
+    after.items = tuple(moved if each is item else each for each in found.items)
+    return after_repricing(
+        context, context.fact(FactKind.REGISTRATION_MOVED, after, ticket_number=body.ticket_number)
+    )
 
 
 def _moved(
-    context: Context, found: Registration, seat: Ticket, key: str, code: AccessCode | None
+    context: Context, found: Registration, ticket: Ticket, key: str, code: AccessCode | None
 ) -> Ticket | StepResult:
-    """The seat in its new category, or why it cannot have a place there."""
+    """The item with its new type, or why it cannot have a place there."""
     event, spec = context.event_state, context.event.spec
-    source, target = spec.ticket_type(seat.category), spec.ticket_type(key)
+    source, target = spec.ticket_type(ticket.ticket_type), spec.ticket_type(key)
     assert source is not None
     assert target is not None
-    moved = replace(seat, category=key, price_minor=price_with(code, target), currency=target.currency)
-    if seat.addon is not UNSET:
+    moved = replace(ticket, ticket_type=key, price_minor=price_with(code, target), currency=target.currency)
+    if ticket.addon is not UNSET:
         moved.code = code.hash if code is not None and code.applies_to((key,)) else UNSET
-    if not seat.has_place or found.status not in SEATED:
-        if seat.addon is not UNSET:  # it waits for another thing from now on
-            moved.addon = replace(seat.addon, arrival=context.arrival)
+    if not ticket.has_place or found.status not in SEATED:
+        if ticket.addon is not UNSET:  # it waits for another thing from now on
+            moved.addon = replace(ticket.addon, arrival=context.arrival)
         return moved
-    more_minor = moved.price_minor - seat.price_minor
+    more_minor = moved.price_minor - ticket.price_minor
     if (
         context.by_registrant
-        and seat.addon is UNSET
+        and ticket.addon is UNSET
         and found.status is RegistrationStatus.CONFIRMED
         and spec.payment is not None
         and more_minor > 0
@@ -357,7 +366,7 @@ def _moved(
     need = tuple((pool, 1) for pool in sorted(target.pools) if pool not in source.pools)
     if not fits(event, need) or must_queue_where_short(event, need):
         return refused(Refusal.FULL, f"there is no room in category {key!r}")
-    if seat.addon is UNSET or seat.held_until_ms is not None:
+    if ticket.addon is UNSET or ticket.held_until_ms is not None:
         return moved
     return addon_with_place(event, found, moved, more_minor, context.now_ms, context.state.rules_version)
 
@@ -378,54 +387,59 @@ def transfer(
     if context.by_registrant and not context.event.spec.passing_on:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     going = found.tickets()
-    if body.seat is not None:
-        going = [seat for seat in going if seat.number == body.seat and _may_change(context, seat)]
-    elif context.envelope.seat is not None:
-        return refused(Refusal.UNKNOWN_SEAT, "a ticket's link passes on only that ticket; name its seat")
+    if body.ticket_number is not None:
+        going = [
+            ticket for ticket in going if ticket.number == body.ticket_number and _may_change(context, ticket)
+        ]
+    elif context.envelope.ticket_number is not None:
+        return refused(Refusal.UNKNOWN_TICKET, "a ticket's link passes on only that ticket; name its seat")
     if not going:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
-    if any(seat.checked_in_ms is not None for seat in going):
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot change hands")
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
+    if any(ticket.checked_in_ms is not None for ticket in going):
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
     to_another = body.person != found.person
-    splits = to_another and body.seat is not None and found.status in splits_while
-    if to_another and (splits or body.seat is None):
+    splits = to_another and body.ticket_number is not None and found.status in splits_while
+    if to_another and (splits or body.ticket_number is None):
         over_limit = person_refused(context, body.person, len(going))
         if over_limit is not None:
             return over_limit
     if splits:
         return _split(context, body, found, going[0])
     after = after_change(context, found)
-    if body.seat is None:
-        after.person, after.box, after.holder = body.person, body.box, found.holder + 1
-        own = {seat.number for seat in going if seat.box is None}  # guests keep their tickets
-        after.seats = tuple(
-            replace(seat, holder=seat.holder + 1) if seat.number in own else seat for seat in found.seats
+    if body.ticket_number is None:
+        after.person, after.payload, after.holder = body.person, body.payload, found.holder + 1
+        own = {ticket.number for ticket in going if ticket.payload is None}  # guests keep their tickets
+        after.items = tuple(
+            replace(ticket, holder=ticket.holder + 1) if ticket.number in own else ticket
+            for ticket in found.items
         )
     else:
         holder = going[0].holder + 1
-        given = replace(going[0], holder=holder, box=body.box, person=body.person, claimed=UNSET)
-        after.seats = tuple(given if seat is going[0] else seat for seat in found.seats)
-    fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=body.seat)
+        given = replace(going[0], holder=holder, payload=body.payload, person=body.person, claimed=UNSET)
+        after.items = tuple(given if ticket is going[0] else ticket for ticket in found.items)
+    fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, ticket_number=body.ticket_number)
     fact.person, fact.previous = body.person, found
     return accepted(fact)
 
 
-def _as_received(seat: Ticket, number: int, ticket: int) -> Ticket:
+def _as_received(item: Ticket, number: int, ticket: int) -> Ticket:
     """A ticket or its add-on in the registration of its new holder, where they have other numbers."""
-    addon = UNSET if seat.addon is UNSET else replace(seat.addon, ticket=ticket)
-    return replace(seat, number=number, holder=1, renewed=UNSET, box=None, person=UNSET, addon=addon)
+    addon = UNSET if item.addon is UNSET else replace(item.addon, ticket=ticket)
+    return replace(item, number=number, holder=1, renewed=UNSET, payload=None, person=UNSET, addon=addon)
 
 
 def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket) -> StepResult:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
-    going = [ticket, *addon_seats(found, ticket.number)]
-    numbers = {seat.number: number for number, seat in enumerate(going, context.event_state.next_seat)}
-    taken = tuple(_as_received(seat, numbers[seat.number], numbers[ticket.number]) for seat in going)
+    going = [ticket, *addon_tickets(found, ticket.number)]
+    numbers = {
+        ticket.number: number for number, ticket in enumerate(going, context.event_state.next_ticket_number)
+    }
+    taken = tuple(_as_received(item, numbers[item.number], numbers[ticket.number]) for item in going)
     old = after_change(context, found)
     old.set_tickets(
         tuple(
-            replace(seat, active=False, passed_on=True) if seat.number in numbers else seat
-            for seat in found.seats
+            replace(ticket, active=False, passed_on=True) if ticket.number in numbers else ticket
+            for ticket in found.items
         )
     )
     new = Registration(
@@ -434,7 +448,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
         context.arrival,
         found.status,
         body.person,
-        body.box,
+        body.payload,
         (),
         context.now_ms,
         context.now_ms,
@@ -446,7 +460,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
         unpaid_last = context.state.rules_version >= _UNPAID_LAST
         kept_minor = owed_first(old) if unpaid_last else methods.total_minor(old)
         moved_minor = max(0, min(methods.total_minor(new), found.payment.paid_minor - kept_minor))
-        theirs = (part for seat in going for part in paid_for(seat))
+        theirs = (part for ticket in going for part in paid_for(ticket))
         old.payment, moved = without_money(found.payment, moved_minor, first=theirs)
         new.payment = methods.passed_on(found.payment, moved_minor, tuple(moved))
     if found.status is RegistrationStatus.HELD:
@@ -455,7 +469,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
             new.status, new.hold_number, new.hold_deadline_ms = RegistrationStatus.CONFIRMED, 0, None
     if not old.tickets():
         old.status, old.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    given = context.fact(FactKind.REGISTRATION_TRANSFERRED, old, seat=body.seat)
+    given = context.fact(FactKind.REGISTRATION_TRANSFERRED, old, ticket_number=body.ticket_number)
     given.person, given.previous = body.person, found
     received = context.fact(FactKind.REGISTRATION_RECEIVED, new)
     if old.status is not RegistrationStatus.HELD:
@@ -465,7 +479,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """Replace answers or names; the person stays the same. A ticket's link changes only its attendee."""
-    number = context.envelope.seat
+    number = context.envelope.ticket_number
     if number is None:
         return before.change_answers(context, body)
     found = find_registration(context, body.registration)
@@ -476,9 +490,11 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     outdated = form_refused(context, body.form_version)
     if outdated is not None:
         return outdated
-    seats = tuple(replace(seat, box=body.box) if seat.number == number else seat for seat in found.seats)
-    after = after_change(context, found, seats=seats)
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number))
+    tickets = tuple(
+        replace(ticket, payload=body.payload) if ticket.number == number else ticket for ticket in found.items
+    )
+    after = after_change(context, found, items=tickets)
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, ticket_number=number))
 
 
 def check_in(context: Context, body: CheckIn) -> StepResult:
@@ -489,28 +505,30 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
 def ticket_refused(context: Context, body: CheckIn) -> StepResult | None:
     """Why the scanned seat is no ticket, if so: it was passed on, or is an add-on."""
     event = context.event_state
-    owner = event.seat_owners.get(body.seat)
+    owner = event.ticket_owners.get(body.ticket_number)
     found = event.registrations.get(owner) if owner else None
-    seat = next((each for each in found.seats if each.number == body.seat), None) if found else None
-    if event.event.status is EventStatus.CANCELLED or seat is None:
+    ticket = (
+        next((each for each in found.items if each.number == body.ticket_number), None) if found else None
+    )
+    if event.event.status is EventStatus.CANCELLED or ticket is None:
         return None
-    if seat.passed_on is not UNSET:
+    if ticket.passed_on is not UNSET:
         return refused(Refusal.TICKET_REPLACED, "the ticket was passed on, and its new holder has another")
-    if seat.addon is not UNSET:
-        return refused(Refusal.UNKNOWN_SEAT, f"seat {body.seat} is an add-on; scan the ticket")
+    if ticket.addon is not UNSET:
+        return refused(Refusal.UNKNOWN_TICKET, f"seat {body.ticket_number} is an add-on; scan the ticket")
     return None
 
 
 def _ticket(context: Context, found: Registration, number: int) -> Ticket | None:
     """The ticket with this number, if the sender may change it."""
-    seat = active_seat(found, number)
-    return seat if seat is not None and seat.addon is UNSET and _may_change(context, seat) else None
+    ticket = active_ticket(found, number)
+    return ticket if ticket is not None and ticket.addon is UNSET and _may_change(context, ticket) else None
 
 
-def _may_change(context: Context, seat: Ticket) -> bool:
+def _may_change(context: Context, ticket: Ticket) -> bool:
     """Whether the sender's link gives access to this seat."""
-    only = context.envelope.seat
-    return only is None or seat.number == only or is_addon_to(seat, only)
+    only = context.envelope.ticket_number
+    return only is None or ticket.number == only or is_addon_to(ticket, only)
 
 
 STEPS_4: dict[type[Command], Callable[[Context, Command], StepResult]] = {

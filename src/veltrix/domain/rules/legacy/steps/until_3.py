@@ -6,7 +6,6 @@ Logs of these versions are replayed with them. Later versions take over the step
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 from veltrix.domain.commands import (
     AttributeKey,
@@ -41,11 +40,12 @@ from veltrix.domain.rules.legacy.steps.admission import (
     person_refused,
 )
 from veltrix.domain.rules.legacy.steps.common import (
-    active_seat,
+    active_ticket,
     after_change,
     find_registration,
-    scanned_seat,
+    scanned_ticket,
 )
+from veltrix.domain.values import replace
 
 
 def register(context: Context, body: Register) -> StepResult:
@@ -55,11 +55,11 @@ def register(context: Context, body: Register) -> StepResult:
         or access_refused(context, body)
         or form_refused(context, body.form_version)
         or party_refused(context, body)
-        or person_refused(context, body.person, len(body.categories))
+        or person_refused(context, body.person, len(body.ticket_types))
     )
     if refusal is None:
         event = context.event_state
-        need = event.need_of(body.categories)
+        need = event.need_of(body.ticket_types)
         if fits(event, need) and not must_queue(event, need):
             return accepted(_seat_newcomer(context, body))
         waitlist = event.event.spec.waitlist
@@ -177,47 +177,53 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
-    if found.status is RegistrationStatus.CANCELLED and body.seat is None:
+    if found.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
         return accepted()
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    going = found.active_tickets() if body.seat is None else [active_seat(found, body.seat)]
-    if any(seat is None for seat in going):
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
-    if context.by_registrant and any(seat and seat.checked_in_ms is not None for seat in going):
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
+    going = (
+        found.active_tickets() if body.ticket_number is None else [active_ticket(found, body.ticket_number)]
+    )
+    if any(ticket is None for ticket in going):
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}")
+    if context.by_registrant and any(ticket and ticket.checked_in_ms is not None for ticket in going):
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be given back")
     if len(going) == len(found.active_tickets()):
         after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
         return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after))
-    seats = tuple(replace(seat, active=False) if seat in going else seat for seat in found.seats)
-    after = after_change(context, found, seats=seats)
-    return accepted(context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=body.seat))
+    tickets = tuple(replace(ticket, active=False) if ticket in going else ticket for ticket in found.items)
+    after = after_change(context, found, items=tickets)
+    return accepted(
+        context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=body.ticket_number)
+    )
 
 
 def move(context: Context, body: Move) -> StepResult:
-    """Move a seat to another category, at its price, if that has a free seat that nobody waits for."""
+    """Move a ticket to another ticket type, at its price, if that has a free seat that nobody waits for."""
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    seat = active_seat(found, body.seat)
-    if seat is None:
-        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
-    if context.by_registrant and seat.checked_in_ms is not None:
-        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    target = context.event.spec.ticket_type(body.category)
+    ticket = active_ticket(found, body.ticket_number)
+    if ticket is None:
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}")
+    if context.by_registrant and ticket.checked_in_ms is not None:
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be moved")
+    target = context.event.spec.ticket_type(body.ticket_type)
     if target is None:
-        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {body.category!r}")
+        return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {body.ticket_type!r}")
     if context.by_registrant and not on_sale(context, target):
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {body.category!r} is not on sale now")
-    if target.key == seat.category:
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {body.ticket_type!r} is not on sale now")
+    if target.key == ticket.ticket_type:
         return accepted()
-    if found.status in SEATED and not _room_to_move(context, seat, target):
-        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    moved = replace(seat, category=target.key, price_minor=target.price_minor, currency=target.currency)
-    after = after_change(context, found, seats=tuple(moved if each is seat else each for each in found.seats))
-    return accepted(context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat))
+    if found.status in SEATED and not _room_to_move(context, ticket, target):
+        return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
+    moved = replace(ticket, ticket_type=target.key, price_minor=target.price_minor, currency=target.currency)
+    after = after_change(
+        context, found, items=tuple(moved if each is ticket else each for each in found.items)
+    )
+    return accepted(context.fact(FactKind.REGISTRATION_MOVED, after, ticket_number=body.ticket_number))
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
@@ -228,29 +234,31 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    if body.seat is not None:
-        seat = active_seat(found, body.seat)
-        if seat is None:
-            return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
-        if seat.checked_in_ms is not None:
-            return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot change hands")
-        given = replace(seat, holder=seat.holder + 1, box=body.box)
+    if body.ticket_number is not None:
+        ticket = active_ticket(found, body.ticket_number)
+        if ticket is None:
+            return refused(
+                Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}"
+            )
+        if ticket.checked_in_ms is not None:
+            return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
+        given = replace(ticket, holder=ticket.holder + 1, payload=body.payload)
         after = after_change(
-            context, found, seats=tuple(given if each is seat else each for each in found.seats)
+            context, found, items=tuple(given if each is ticket else each for each in found.items)
         )
-        fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=body.seat)
+        fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, ticket_number=body.ticket_number)
         fact.person = body.person
         fact.previous = found
         return accepted(fact)
-    if any(seat.checked_in_ms is not None for seat in found.active_tickets()):
-        return refused(Refusal.SEAT_CHECKED_IN, "a registration with a checked-in seat cannot change hands")
+    if any(ticket.checked_in_ms is not None for ticket in found.active_tickets()):
+        return refused(Refusal.TICKET_CHECKED_IN, "a registration with a checked-in seat cannot change hands")
     if body.person != found.person:
         over_limit = person_refused(context, body.person, len(found.active_tickets()))
         if over_limit is not None:
             return over_limit
-    seats = tuple(replace(seat, holder=seat.holder + 1, box=None) for seat in found.seats)
+    tickets = tuple(replace(ticket, holder=ticket.holder + 1, payload=None) for ticket in found.items)
     after = after_change(
-        context, found, person=body.person, box=body.box, holder=found.holder + 1, seats=seats
+        context, found, person=body.person, payload=body.payload, holder=found.holder + 1, items=tickets
     )
     fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after)
     fact.person = body.person
@@ -268,7 +276,9 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     outdated = form_refused(context, body.form_version)
     if outdated is not None:
         return outdated
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, box=body.box)))
+    return accepted(
+        context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, payload=body.payload))
+    )
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
@@ -276,7 +286,7 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
-    fact = context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, box=body.box))
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, payload=body.payload))
     fact.reason = ERASURE
     return accepted(fact)
 
@@ -285,42 +295,42 @@ def attribute_key(context: Context, body: AttributeKey) -> StepResult:
     """Only records the key's owner. Refused while a registration uses the key, which protects others too."""
     found = context.event_state.registrations.get(body.registration)
     if found is not None and not body.whole:
-        boxes = [found.box, *(seat.box for seat in found.seats)]
-        if any(box is not None and box.key_id == body.key_id for box in boxes):
+        payloads = [found.payload, *(ticket.payload for ticket in found.items)]
+        if any(payload is not None and payload.key_id == body.key_id for payload in payloads):
             return refused(Refusal.VERSION_CONFLICT, f"registration {found.id} is sealed under this key")
     return accepted()
 
 
 def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a confirmed seat once, or undo it."""
-    scanned = scanned_seat(context, body)
+    scanned = scanned_ticket(context, body)
     if isinstance(scanned, StepResult):
         return scanned
-    found, seat = scanned
+    found, ticket = scanned
     if body.undo:
-        if seat.checked_in_ms is None:
+        if ticket.checked_in_ms is None:
             return refused(Refusal.NOT_CHECKED_IN, "the seat is not checked in")
-        return accepted(_checked(context, found, seat, None, body, FactKind.SEAT_CHECK_IN_UNDONE))
-    if seat.checked_in_ms is not None:
-        return refused(Refusal.ALREADY_CHECKED_IN, f"checked in at {seat.checked_in_ms}")
+        return accepted(_checked(context, found, ticket, None, body, FactKind.TICKET_CHECK_IN_UNDONE))
+    if ticket.checked_in_ms is not None:
+        return refused(Refusal.ALREADY_CHECKED_IN, f"checked in at {ticket.checked_in_ms}")
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
-    return accepted(_checked(context, found, seat, at_ms, body, FactKind.SEAT_CHECKED_IN))
+    return accepted(_checked(context, found, ticket, at_ms, body, FactKind.TICKET_CHECKED_IN))
 
 
 def _checked(
-    context: Context, found: Registration, seat: Ticket, at_ms: int | None, body: CheckIn, kind: FactKind
+    context: Context, found: Registration, ticket: Ticket, at_ms: int | None, body: CheckIn, kind: FactKind
 ) -> Fact:
-    checked = replace(seat, checked_in_ms=at_ms)
+    checked = replace(ticket, checked_in_ms=at_ms)
     after = after_change(
-        context, found, seats=tuple(checked if each is seat else each for each in found.seats)
+        context, found, items=tuple(checked if each is ticket else each for each in found.items)
     )
-    fact = context.fact(kind, after, seat=seat.number)
+    fact = context.fact(kind, after, ticket_number=ticket.number)
     fact.scan_id = body.scan_id
     return fact
 
 
-def _room_to_move(context: Context, seat: Ticket, target: TicketType) -> bool:
-    source = context.event.spec.ticket_type(seat.category)
+def _room_to_move(context: Context, ticket: Ticket, target: TicketType) -> bool:
+    source = context.event.spec.ticket_type(ticket.ticket_type)
     assert source is not None
     need = tuple((pool, 1) for pool in target.pools if pool not in source.pools)
     return fits(context.event_state, need) and not (need and must_queue(context.event_state, need))
@@ -329,20 +339,20 @@ def _room_to_move(context: Context, seat: Ticket, target: TicketType) -> bool:
 def new_registration(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A registration of this status with its tickets; a refused one has none."""
     event, now_ms = context.event, context.now_ms
-    seats: list[Ticket] = []
+    tickets: list[Ticket] = []
     if status is not RegistrationStatus.REFUSED:
-        for number, key in enumerate(body.categories, context.event_state.next_seat):
-            category = event.spec.ticket_type(key)
-            assert category is not None
-            seats.append(Ticket(number, key, category.price_minor, category.currency))
+        for number, key in enumerate(body.ticket_types, context.event_state.next_ticket_number):
+            ticket_type = event.spec.ticket_type(key)
+            assert ticket_type is not None
+            tickets.append(Ticket(number, key, ticket_type.price_minor, ticket_type.currency))
     newcomer = Registration(
         entity_id(REGISTRATION, now_ms, context.state.partition, context.envelope.id),
         event.id,
         context.arrival,
         status,
         body.person,
-        body.box,
-        tuple(seats),
+        body.payload,
+        tuple(tickets),
         now_ms,
         now_ms,
     )

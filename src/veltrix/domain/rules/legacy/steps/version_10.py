@@ -18,20 +18,20 @@ from veltrix.domain.orders.registration import MoneySource, RegistrationStatus
 from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.course_fees import with_fee, with_fee_open
-from veltrix.domain.rules.legacy.steps import cards, givers, version_9
+from veltrix.domain.rules.legacy.steps import givers, passes, version_9
 
 VERSION_10: Final = 10
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel as before. A date of a course bears the part of the fee that the command names."""
-    found, decided = context.event_state.registrations.get(body.registration), cards.cancel_8(context, body)
-    if found is None or body.fee_minor is UNSET or body.seat is not None:
+    found, decided = context.event_state.registrations.get(body.registration), passes.cancel_8(context, body)
+    if found is None or body.fee_minor is UNSET or body.ticket_number is not None:
         return decided
-    seats = with_fee(found, body.fee_minor, decides=context.by_registrant)
+    tickets = with_fee(found, body.fee_minor, decides=context.by_registrant)
     for after in (fact.registration for fact in decided.facts if fact.registration is not None):
-        pairs = zip(found.seats, seats, after.seats, strict=True)
-        after.seats = tuple(usual if own is had else own for had, own, usual in pairs)
+        pairs = zip(found.items, tickets, after.items, strict=True)
+        after.items = tuple(usual if own is had else own for had, own, usual in pairs)
     return decided
 
 
@@ -43,7 +43,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         return decided
     for after in (fact.registration for fact in decided.facts if fact.registration is not None):
         if after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
-            after.seats = with_fee_open(after)
+            after.items = with_fee_open(after)
     return decided
 
 

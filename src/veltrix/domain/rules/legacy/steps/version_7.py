@@ -1,8 +1,9 @@
-"""Rules version 7: people can choose the price of some tickets (`prices.py`), and pay online, also to
-practise (`practice.py`). Money has a date (`money.py`), and organizers correct addresses and add tickets
+"""Rules version 7: people can choose the price of some tickets (`prices.py`), and pay online, also in test
+mode (`test_mode.py`). Money has a date (`money.py`), and organizers correct addresses and add tickets
 (`by_organizer.py`). Events that are not needed any more are put away (`archiving.py`). People get invoices
 (`invoices.py`). Friends enter their own names (`guests.py`). Several dates are booked together
-(`bookings.py`), or with a card (`cards.py`)."""
+(`bookings.py`), or with a pass (`passes.py`).
+"""
 
 from __future__ import annotations
 
@@ -39,11 +40,11 @@ from veltrix.domain.rules.legacy.steps import (
     archiving,
     bookings,
     by_organizer,
-    cards,
     guests,
     invoices,
     online,
-    practice,
+    passes,
+    test_mode,
 )
 from veltrix.domain.rules.legacy.steps.version_6 import STEPS_6
 
@@ -65,11 +66,11 @@ STEPS_7: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     DeleteEvent: archiving.delete_event,  # type: ignore[dict-item]
     ReturnMoney: online.return_money,  # type: ignore[dict-item]
     IssueInvoice: invoices.issue_invoice,  # type: ignore[dict-item]
-    EndTestMode: practice.end_practice,  # type: ignore[dict-item]
-    UsePass: cards.use_card,  # type: ignore[dict-item]
-    ReturnVisit: cards.return_visit,  # type: ignore[dict-item]
-    CorrectPass: cards.correct_card,  # type: ignore[dict-item]
-    Withdraw: cards.withdraw,  # type: ignore[dict-item]
-    Cancel: cards.cancel,  # type: ignore[dict-item]
-    Move: cards.move,  # type: ignore[dict-item]
+    EndTestMode: test_mode.end_test_mode,  # type: ignore[dict-item]
+    UsePass: passes.use_pass,  # type: ignore[dict-item]
+    ReturnVisit: passes.return_visit,  # type: ignore[dict-item]
+    CorrectPass: passes.correct_pass,  # type: ignore[dict-item]
+    Withdraw: passes.withdraw,  # type: ignore[dict-item]
+    Cancel: passes.cancel,  # type: ignore[dict-item]
+    Move: passes.move,  # type: ignore[dict-item]
 }

@@ -194,7 +194,7 @@ class AccountChecks:
         prices = [
             (view.event.created_ms, ticket_type.currency)
             for view in await self._ports.queries.events(newest, "", limits.RECENT_EVENTS)
-            for ticket_type in view.event.spec.categories
+            for ticket_type in view.event.spec.ticket_types
             if ticket_type.may_cost
         ]
         return max(prices)[1] if prices else "EUR"

@@ -91,7 +91,7 @@ async def test_a_refund_waits_for_the_end_of_a_dispute():
 @in_simulated_time
 async def test_charged_back_money_that_has_moved_to_another_registration_awaits_no_decision():
     async with restorable_shop(refund_steps=[]) as shop:
-        ada, orders = await shop.buy("Ada", seats=2), f"/v1/events/{shop.event}/registrations"
+        ada, orders = await shop.buy("Ada", tickets=2), f"/v1/events/{shop.event}/registrations"
         await shop.post(f"/v1/registrations/{ada.id}/transfer", seat=2, contact=order_body("Bo")["contact"])
         (bo,) = {order["id"] for order in (await shop.get(orders))["items"]} - {ada.id}
         shop.double.dispute(ada.page)

@@ -1,0 +1,56 @@
+"""The API's response with the free and taken seats of an event."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.foundation.schemas.events import hidden_pools
+from veltrix.ports.queries import EventView
+
+
+class PoolSeats(msgspec.Struct):
+    """The free seats of a pool."""
+
+    key: str
+    capacity: int
+    taken: int
+    free: int
+
+
+class AsOf(msgspec.Struct):
+    """A position in the log: all commands of the partition before `offset` are counted."""
+
+    partition: int
+    offset: int
+
+
+class Seats(msgspec.Struct):
+    """The free seats of an event. `waiting` is the number of registrations on the waitlist.
+
+    `waiting_addons` has the number of add-ons that wait although their ticket has a seat, by category. It is
+    omitted if there are none. `in_line`, only for the organizer: requests that are not decided yet.
+    """
+
+    event: str
+    as_of: AsOf
+    pools: list[PoolSeats]
+    waiting: int
+    waiting_addons: dict[str, int] | UnsetType = UNSET
+    in_line: int | UnsetType = UNSET
+
+
+def seats_out(view: EventView, *, full: bool = False) -> Seats:
+    """Return the free seats of an event. `full` includes the pools of hidden tickets, for the organizer."""
+    hidden = set() if full else hidden_pools(view.event.spec)
+    return Seats(
+        view.event.id,
+        AsOf(view.partition, view.next_offset),
+        [
+            PoolSeats(pool.key, pool.capacity, pool.taken, pool.free)
+            for pool in view.pools
+            if pool.key not in hidden
+        ],
+        view.waiting,
+        dict(sorted(view.waiting_addons.items())) or UNSET,
+    )
