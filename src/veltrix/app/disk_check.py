@@ -20,6 +20,7 @@ from veltrix.observability.logging import get_logger
 
 _log = get_logger("storage")
 
+_NEARLY_FULL: Final = "is nearly full"
 _CHECK_INTERVAL_S: Final = 2.0
 _PROBE_INTERVAL_S: Final = 600.0
 _PROBE_BYTES: Final = 64 * 1024
@@ -69,10 +70,19 @@ class DiskCheck:
         else:
             self.problem = self.remedy = ""
 
+    @property
+    def outage(self) -> str:
+        """The problem and its remedy in the form of an adapter's error, or an empty string."""
+        return self.problem and f"{self.problem}; {self._running_remedy}"
+
+    @property
+    def _running_remedy(self) -> str:
+        return f"{self.remedy} (until then, do not restart Veltrix: members still print lists)"
+
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report a disk that is not writable or nearly full."""
         if self.problem:
-            yield Diagnosis("disk", self.problem, self.remedy)
+            yield Diagnosis("disk", self.problem, self._running_remedy)
         elif 0 <= self.free_bytes < limits.DISK_FREE_LOW_BYTES:
             yield low_disk(self.directory, self.free_bytes)
 
@@ -90,6 +100,10 @@ def low_disk(place: Path | str, free_bytes: int) -> Diagnosis:
     """Return the warning for the nearly full disk of a directory or a host."""
     return Diagnosis(
         "disk",
-        f"the disk of {place} is nearly full: {free_bytes / 2**20:,.0f} MiB are free",
-        "free some space: once it is full, sales and check-in stop",
+        f"the disk of {place} {_NEARLY_FULL}: {free_bytes / 2**20:,.0f} MiB are free",
+        "free some space: once it is full, sales stop, and no phone can join check-in",
     )
+
+
+def is_unwritable_disk(problem: Diagnosis) -> bool:
+    return problem.check == "disk" and _NEARLY_FULL not in problem.problem

@@ -255,7 +255,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         diagnose, background = _build_monitors(config, stores, ports, disk, processing, metrics, stack)
 
         def status() -> Status:
-            return Status(halted, disk.problem, diagnose())
+            return Status(halted, disk.outage, diagnose())
 
         registration: RegistrationService | HttpProcesses
         connections = None

@@ -15,6 +15,7 @@ from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_con
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
 from veltrix.cli.common.output import console, print_json, print_line, print_table, print_text
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
+from veltrix.cli.common.suspensions import suspended_ids
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import OnUnknown, Scheme
 
@@ -118,8 +119,10 @@ def list_(
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Id", "Organizer", "State", "URL"):
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
+    suspended = suspended_ids(config)
     for row in rows:
-        table.add_row(row["id"], row["organizer"], Text(_state(row)), Text(row["url"]))
+        state = "suspended" if row["id"] in suspended and not row["enabled"] else _state(row)
+        table.add_row(row["id"], row["organizer"], Text(state), Text(row["url"]))
     print_table(table)
 
 
@@ -302,12 +305,12 @@ def _state(endpoint: dict[str, Any]) -> str:
     """Describe the state of the endpoint's circuit breaker, which the API calls `contact`."""
     breaker = endpoint["contact"]
     if not endpoint["enabled"]:
-        return "switched off"
+        return "disabled"
     state = {
         "closed": "in use",
         "open": f"paused until {(breaker['retry_at'] or '')[:16]}",
         "half_open": "being tested",
-        "disabled": "disabled",
+        "disabled": "stopped",
     }[breaker["state"]]
     return f"{state}: {breaker['why']}" if breaker["why"] else state
 

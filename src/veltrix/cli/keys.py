@@ -19,6 +19,7 @@ from veltrix.cli.common.options import (
 )
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
 from veltrix.cli.common.output import console, print_json, print_line, print_table
+from veltrix.cli.common.suspensions import suspended_ids
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -94,8 +95,9 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
         return await access.keys()
 
     keys = _with_key_store(config, read) if _store_exists(config) else []
+    suspended = suspended_ids(config) if keys else set()
     if as_json:
-        print_json([_key_json(key) for key in keys])
+        print_json([_key_json(key) | {"suspended": key.id in suspended} for key in keys])
         return
     if not keys:
         hint = "Create one: veltrix key create --organizer acme"
@@ -109,9 +111,8 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
     for key in keys:
         row = _key_json(key)
-        table.add_row(
-            row["id"], key.organizer, ", ".join(row["scopes"]), row["created"][:16], Text(key.label)
-        )
+        scopes = ", ".join(row["scopes"]) + (" (suspended)" if key.id in suspended else "")
+        table.add_row(row["id"], key.organizer, scopes, row["created"][:16], Text(key.label))
     print_table(table)
 
 
@@ -122,23 +123,40 @@ def revoke(
     data: DataDirectory = None,
     as_json: Json = False,
 ) -> None:
-    """Revoke a key. A running platform rejects it within a few seconds."""
+    """Revoke a key, and list its changes. A running platform rejects it within a few seconds."""
     config = platform_config(file, data)
 
-    async def remove(access: Access) -> bool:
-        return await access.revoke(key)
+    async def remove(access: Access) -> ApiKey | None:
+        stored = await access.find(key)
+        return stored if await access.revoke(key) else None
 
-    revoked = _store_exists(config) and _with_key_store(config, remove)
+    revoked = _with_key_store(config, remove) if _store_exists(config) else None
     if as_json:
-        print_json({"id": key, "revoked": revoked})
+        print_json({"id": key, "revoked": revoked is not None})
     elif revoked:
         print_line(f"Revoked {key}.")
+        _print_what_remains(config, revoked)
     else:
         missing = f"there is no key {key} in {_store_location(config)}"
         reason = "this is a key, not its id" if key.startswith("vk_") else missing
         text = f"Nothing revoked: {reason}. veltrix key list shows the ids."
         print_line(text, stderr=True)
     raise typer.Exit(ExitCode.OK if revoked else ExitCode.NEGATIVE)
+
+
+def _print_what_remains(config: Config, key: ApiKey) -> None:
+    import asyncio
+
+    from veltrix.ops.activity import read_activity
+
+    if activities := asyncio.run(read_activity(config, key)):
+        print_line("Its changes remain, including the keys, members, links and endpoints that it created:")
+        for activity in activities:
+            print_line(f"  {activity}")
+    if Scope.WRITE in key.scopes:
+        print_line(
+            "If it was stolen, also revoke the helpers' links on Team in the console: it could read them."
+        )
 
 
 def _key_json(key: ApiKey) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import asdict, replace
+from dataclasses import replace
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from veltrix.ops.restoring.repair import ListedChange, RestoreReport
 
 _MINUTE_CHARS: Final = len("2026-12-20T14:30")
+_PREVIEW_FIELDS: Final = ("later_changes", "later_activity", "may_have_returned")
 
 
 def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool, quiet: bool) -> None:
@@ -51,20 +52,30 @@ def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool,
                 warn(f"the replica is not compared with the restored data: {error}")
 
 
-def review_changes(config: Config, changes: Sequence[ListedChange], *, preview: bool, as_json: bool) -> None:
+def review_changes(config: Config, report: RestoreReport, *, preview: bool, as_json: bool) -> None:
     """List the changes, and ask on a terminal. A preview or a refusal leaves the restore unfinished."""
     from veltrix.app.data_directory import DataDirectory
 
     if as_json:
         if preview:
-            print_json({"later_changes": [asdict(change) for change in changes]})
+            fields = report.to_json()
+            print_json({name: fields[name] for name in _PREVIEW_FIELDS})
             raise typer.Exit(ExitCode.NEGATIVE)
         return
+    if preview and report.later_activity:
+        print_text("Keys and members did this since the backup. Each line has the time of its first change:")
+        print_text("\n".join(f"  {activity}" for activity in report.later_activity))
+    changes = report.later_changes
     repeated = [change for change in changes if not change.skipped]
     _print_changes("These changes were made after the backup, and will be repeated:", repeated)
     _print_changes("These will NOT be repeated:", [change for change in changes if change.skipped])
-    if preview and not changes:
-        print_text("No later change was found.")
+    if preview and report.may_have_returned:
+        print_text(
+            f"Later data is missing. Could not look for: {', '.join(report.may_have_returned)}. "
+            "Name the old data directory with --later-data. If it is lost, these must be repeated by hand."
+        )
+    elif preview and not changes:
+        print_text("Nothing was revoked, removed or erased since the backup.")
     asks = repeated and sys.stdin.isatty() and sys.stdout.isatty()
     if preview or (asks and not typer.confirm("Repeat them?")):
         print_text(

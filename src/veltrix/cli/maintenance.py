@@ -10,7 +10,6 @@ from __future__ import annotations
 import shlex
 import time
 from collections import Counter
-from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import datetime
@@ -37,7 +36,7 @@ if TYPE_CHECKING:
     from veltrix.config import Config
     from veltrix.ops.move import MoveReport
     from veltrix.ops.restoring.later_changes import AccessOptions
-    from veltrix.ops.restoring.repair import ListedChange, RestoreReport
+    from veltrix.ops.restoring.repair import RestoreReport
 
 
 class HeldNoticeAction(StrEnum):
@@ -128,7 +127,7 @@ LaterData = Annotated[
         metavar="DIR",
         exists=True,
         file_okay=False,
-        help="Repeat the revocations and erasures of this old data directory.",
+        help="Repeat the revocations and erasures of this old data directory, and list its lost orders.",
     ),
 ]
 SkipAfter = Annotated[
@@ -180,10 +179,10 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     restore: to get only the verdict, use `--check`, whose exit code is also 1 while items are open.
     """
     config = load_config(file, data=data, isolate_trial=False).config
-    compares = bool(later_data or skip_after or preview)
+    compares = bool(skip_after or preview or (later_data and not check))
     changes = bool(backup or keys or replica or pause_sales or trial or suspend_access or compares)
     _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
-    if compares:
+    if compares or later_data:
         _require_one_machine(config)
     skip_after_ms = round(_past_time("--skip-after", skip_after).timestamp() * 1000) if skip_after else None
     _mark_trial(config, is_wanted=trial, has_source=bool(backup or replica))
@@ -200,7 +199,8 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
         _handle_held_notices(config, held, as_json=as_json)
         return
     if check:
-        raise typer.Exit(_check_restore(config, as_json=as_json))
+        old = load_config(file, data=str(later_data)).config if later_data else None
+        raise typer.Exit(_check_restore(config, old, as_json=as_json))
     from veltrix.ops.restoring.later_changes import AccessOptions
 
     review = partial(review_changes, config, preview=preview, as_json=as_json)
@@ -226,7 +226,9 @@ def _check_options(
 
     if check and (changes or new_log or new_keys or held):
         raise Failure(
-            "--check changes nothing", "use it only with --data, --config or --json", ExitCode.USAGE
+            "--check changes nothing",
+            "use it only with --later-data, --data, --config or --json",
+            ExitCode.USAGE,
         )
     if (new_log or new_keys) and held is not None:
         raise Failure(
@@ -314,9 +316,9 @@ def _repair(
 
     with Progress("Checking the stores", quiet=quiet) as progress:
 
-        def review(changes: Sequence[ListedChange]) -> None:
+        def review(report: RestoreReport) -> None:
             with progress.hidden():
-                access.review(changes)
+                access.review(report)
 
         options = replace(access, review=review)
         if new_keys:
@@ -332,17 +334,19 @@ def _repair(
         )
 
 
-def _check_restore(config: Config, *, as_json: bool) -> ExitCode:
+def _check_restore(config: Config, old: Config | None, *, as_json: bool) -> ExitCode:
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.open_items import print_open_items
     from veltrix.ops.restore_check import check_restore
 
-    report = run_on_fast_loop(check_restore(config))
+    report = run_on_fast_loop(check_restore(config, old))
     fields = report.to_json()
     if as_json:
         print_json({name: fields[name] for name in ("verdict", "can_start", "reason", "open_items")})
     else:
         print_open_items(report.open_items)
+        if report.can_start and not (old or config.clustered):
+            print_text("To list lost orders, run this on the restored data with --later-data OLD_DIRECTORY.")
         meaning = "nothing is open" if report.passed else report.reason or "items wait for organizers"
         print_text(f"VERDICT {fields['verdict']}: {meaning}")
     return ExitCode.OK if report.passed else ExitCode.NEGATIVE

@@ -19,6 +19,7 @@ from veltrix.cli.common.options import (
 )
 from veltrix.cli.common.organizers import check_organizer, refuse_alias
 from veltrix.cli.common.output import console, print_json, print_line
+from veltrix.cli.common.suspensions import suspended_ids
 from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
@@ -86,28 +87,43 @@ def invite(
 
 @app.command("list")
 def list_(
-    organizer: Organizer, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
+    organizer: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Only members of this organizer.")
+    ] = None,
+    file: ConfigFile = None,
+    data: DataDirectory = None,
+    as_json: Json = False,
 ) -> None:
-    """List an organizer's members."""
+    """List members."""
     config = load_config(file, data=data).config
     refuse_alias(config, organizer)
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:
-        stored = await sign_ins.members.members(organizer)
         return [
-            {"id": member.id, "role": member.role.value, "name": profile.name, "email": profile.email}
-            for member in stored
+            {
+                "id": member.id,
+                "organizer": name,
+                "role": member.role.value,
+                "name": profile.name,
+                "email": profile.email,
+                "suspended": member.id in suspended,
+            }
+            for name in ([organizer] if organizer else await sign_ins.members.organizers())
+            for member in await sign_ins.members.members(name)
             for profile in (sign_ins.profile(member),)
         ]
 
+    suspended = suspended_ids(config)
     members = with_sign_ins(config, read)
     if as_json:
         print_json(members)
         return
     if not members:
-        console().print(f"No members. Invite one: veltrix member invite --organizer {organizer}")
+        console().print(f"No members. Invite one: veltrix member invite --organizer {organizer or 'acme'}")
     for row in members:
-        console().print(f"{row['id']}  {row['role']:<8} {row['name']} {row['email']}".rstrip(), markup=False)
+        team = "" if organizer else f"{row['organizer']}  "
+        person = " ".join(filter(None, (row["name"], row["email"], row["suspended"] and "(suspended)")))
+        print_line(f"{row['id']}  {team}{row['role']:<8} {person}".rstrip())
 
 
 @app.command("remove")

@@ -214,7 +214,9 @@ def _request_action(
     config = platform_config(file, data)
     refuse_alias(config, organizer)
 
-    async def request(ports: NotificationPorts) -> list[dict[str, Any]]:
+    async def request(ports: NotificationPorts) -> tuple[list[dict[str, Any]], bool]:
+        from dataclasses import replace
+
         from veltrix.adapters.system import SystemClock
         from veltrix.features.messaging.notices import build_notice_action, with_replay_defaults
         from veltrix.ports.notification.admin_actions import AdminActionKind
@@ -222,16 +224,22 @@ def _request_action(
         selection = _build_selection(organizer, filters, allow_empty=organizer is not None)
         if kind is AdminActionKind.REPLAY:
             selection = with_replay_defaults(selection)
+        is_needless = kind is not AdminActionKind.REPLAY and not await ports.deliveries.search(
+            replace(selection, held=True), before=None, limit=1
+        )
         actions = []
         for name in [organizer] if organizer is not None else await _organizers(ports, selection):
             action = build_notice_action(kind, name, selection, SystemClock().now_ms(), by=CLI_AUTHOR)
             number = await ports.notification_settings.add_action(action)
             actions.append({"order": number, "organizer": name})
-        return actions
+        return actions, is_needless
 
-    actions = with_notification_ports(config, request)
+    actions, is_needless = with_notification_ports(config, request)
     if as_json:
         print_json(actions)
+        return
+    if is_needless:
+        print_text("No notice is held at the moment.")
         return
     effect = {"replay": "send them again", "release": "send them", "drop": "drop them"}[kind]
     print_text(f"Requested. The platform will {effect} while it runs; see veltrix notice list.")

@@ -16,7 +16,7 @@ from veltrix.features.payments.online.unresolved_refunds import unresolved_refun
 from veltrix.features.payments.online.webhook_monitor import organizers_with_refused_webhooks
 from veltrix.foundation.jobs.stalls import Stall, Stalls
 from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
-from veltrix.ops.stores import documents, links_signer
+from veltrix.ops.stores import documents, links_signer, store_remedy
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
@@ -29,7 +29,7 @@ async def examine_open_work(config: Config) -> list[CheckResult]:
         async with documents(config) as store:
             return await examine_documents(store, links_signer(config), SystemClock())
     except PortError as error:
-        return [skipped("payments and jobs", str(error), "fix the data or PostgreSQL first")]
+        return [skipped("payments and jobs", str(error), store_remedy(config))]
 
 
 async def examine_documents(store: Documents, signer: Signer, clock: Clock) -> list[CheckResult]:

@@ -11,7 +11,7 @@ from veltrix.domain import limits
 from veltrix.features.payments.online.accounts import KIND, SecretCheck, StoredProviderAccount
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
-from veltrix.ops.stores import documents, links_signer
+from veltrix.ops.stores import documents, links_signer, store_remedy
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
@@ -29,7 +29,7 @@ async def examine_payment_accounts(config: Config) -> list[CheckResult]:
             # `due` is used here to list the accounts of all organizers.
             accounts = await records.due(SystemClock().now_ms(), limits.PAGE_MAX_ROWS)
     except PortError as error:
-        return [skipped("payment accounts", str(error), "fix the data or PostgreSQL first")]
+        return [skipped("payment accounts", str(error), store_remedy(config))]
     providers = payment_providers_of(config)
     try:
         return [

@@ -24,7 +24,7 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.steps import open_items
-from veltrix.ops.stores import documents, links_signer
+from veltrix.ops.stores import documents, links_signer, store_remedy
 from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
@@ -54,7 +54,7 @@ async def examine_open_items(config: Config) -> list[CheckResult]:
     try:
         return list(judge_open_items(await read_open_items(config)))
     except PortError as error:
-        return [skipped(_UNACCOUNTED, str(error), "fix the data or PostgreSQL first")]
+        return [skipped(_UNACCOUNTED, str(error), store_remedy(config))]
 
 
 def judge_open_items(items: Sequence[OpenItem]) -> Iterator[CheckResult]:

@@ -8,14 +8,15 @@ from __future__ import annotations
 from veltrix.app.replica.fencing import Retirement
 from veltrix.config import Config
 from veltrix.ops.payment_check import read_only_stores, read_open_items
+from veltrix.ops.restoring.later_state import require_same_installation
 from veltrix.ops.restoring.losses import unreadable_data
-from veltrix.ops.restoring.orders import later_orders
+from veltrix.ops.restoring.orders import later_orders, lost_orders
 from veltrix.ops.restoring.repair import RestoreReport
 from veltrix.ops.restoring.restore import is_restore_unfinished
 
 
-async def check_restore(config: Config) -> RestoreReport:
-    """Return the unresolved problems after a restore.
+async def check_restore(config: Config, old: Config | None = None) -> RestoreReport:
+    """Return the unresolved problems after a restore, and the lost orders of the `old` data directory.
 
     On a server that a restored one has replaced, list the orders that the replacement may lack instead.
     """
@@ -26,4 +27,9 @@ async def check_restore(config: Config) -> RestoreReport:
         return RestoreReport(reason=reason, open_items=orders)
     if is_restore_unfinished(config):
         return RestoreReport(reason="the restore is not complete; run veltrix restore")
-    return RestoreReport(open_items=await unreadable_data(config) + await read_open_items(config))
+    items = await unreadable_data(config) + await read_open_items(config)
+    if old is not None:
+        require_same_installation(config.data.directory, old.data.directory, old.data.directory)
+        async with read_only_stores(config) as restored, read_only_stores(old) as later:
+            items += await lost_orders(restored.queries, later.queries, later.vault)
+    return RestoreReport(open_items=items)

@@ -22,7 +22,7 @@ from veltrix.ports.vault import Vault
 
 def create_suppression_service(config: Config, notification_ports: NotificationPorts) -> SuppressionService:
     return SuppressionService(
-        notification_ports, AddressHashes.from_secret(links_signer(config).secret), SystemClock()
+        notification_ports, AddressHashes.from_secret(links_signer(config).secret), SystemClock(), lifted=None
     )
 
 

@@ -207,3 +207,8 @@ def links_signer(config: Config) -> Signer:
 
         return shared_signer(config)
     return signer_of(config)
+
+
+def store_remedy(config: Config) -> str:
+    """Return the advice for a check that could not open the stores."""
+    return "fix PostgreSQL first" if config.clustered else "fix the data directory or its disk first"

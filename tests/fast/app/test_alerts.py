@@ -107,7 +107,11 @@ async def test_a_problem_that_gets_worse_is_announced_each_time_and_has_not_ende
 async def test_problems_that_take_turns_cause_one_alert(alert_harness):
     for problem in (DISK_PROBLEM, FULL_DISK) * 2 * limits.ALERT_ROUNDS:
         await alert_harness.run_rounds(problem, rounds=1)
-    assert alert_harness.received["chat"] == [PROBLEM_SUBJECT]
+    assert alert_harness.received["chat"] == ["Problem: the disk is full"]
+
+
+async def test_a_full_disk_is_announced_in_the_first_round(alert_harness):
+    assert await alert_harness.run_rounds(FULL_DISK, rounds=1) == ["Problem: the disk is full"]
 
 
 async def test_a_second_problem_of_a_kind_begins_and_ends_by_itself(alert_harness):

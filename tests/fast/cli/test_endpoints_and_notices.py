@@ -115,7 +115,7 @@ def test_endpoint_is_created_shown_without_secret_and_deleted(run_in_process, en
     [
         (TargetState.CLOSED, "in use"), (TargetState.OPEN, "paused until 2030-03-17T17:46: answered 500"),
         (TargetState.HALF_OPEN, "being tested: answered 500"),
-        (TargetState.DISABLED, "disabled: answered 500"),
+        (TargetState.DISABLED, "stopped: answered 500"),
     ],
 )  # fmt: skip
 def test_circuit_breaker_state_is_shown_in_plain_words(run_in_process, endpoint, tmp_path, state, message):

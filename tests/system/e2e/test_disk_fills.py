@@ -56,7 +56,8 @@ async def test_every_tool_names_the_full_disk(tmp_path: Path) -> None:
             assert document["problems"][0] == {
                 "check": "disk",
                 "problem": problem,
-                "remedy": "free some space: nothing acknowledged is lost",
+                "remedy": "free some space: nothing acknowledged is lost "
+                "(until then, do not restart Veltrix: members still print lists)",
             }
             assert document["checks"]["commands_accepted"] is False
             code, out = await platform.run("top", "--json", "--interval", "0.2", platform.url)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
+from veltrix.app.disk_check import is_unwritable_disk
 from veltrix.app.problems.announced import Announced, AnnouncedStore
 from veltrix.app.problems.destinations import Send
 from veltrix.app.problems.monitor import ProblemMonitor
@@ -113,6 +114,12 @@ class OperatorAlerts:
         self._rounds = [*self._rounds, current][-limits.ALERT_ROUNDS :]
         self._open = {key: problem for key, problem in self._open.items() if self._times_seen(key)}
         self._open |= {key: current[key] for key in current if self._times_seen(key) == limits.ALERT_ROUNDS}
+        # A disk that cannot be written has stopped the sales, and does not recover by itself.
+        if urgent := {key: problem for key, problem in current.items() if is_unwritable_disk(problem)}:
+            others = {
+                key: problem for key, problem in self._open.items() if problem.check != ProblemKind.DISK
+            }
+            self._open = others | urgent
         # Problems of one group that take turns, such as "full" and "nearly full", have lasted together.
         for key, problem in current.items():
             group = _group(problem)
@@ -154,6 +161,8 @@ class OperatorAlerts:
         except PortError as error:
             _log.warning("alert_not_sent", setting=name, error=str(error))
             return False
+        if any(map(is_unwritable_disk, new_problems)):  # it replaces the warning about the same disk
+            ended += [problem for problem in announced if problem.check == ProblemKind.DISK]
         self._announced[name] = [problem for problem in announced if problem not in ended] + new_problems
         return True
 

@@ -378,6 +378,25 @@ class DoorAccess:
         for device in affected:
             await self.revoke_device(organizer, device.id)
 
+    async def replace_link(self, organizer: str, link_id: str) -> None:
+        """Give a link, if it exists, a new secret and id, and lock out the devices that used the old one."""
+        if (link := await self.links.get(organizer, link_id)) is None:
+            return
+        secret, old = self._new_secret(), link.document
+        successor = self.links.new(
+            organizer,
+            _hashed_id(DOOR_LINK_PREFIX, secret),
+            msgspec.structs.replace(link.value, secret=secret),
+            old.created_ms,
+            event=old.event,
+            expires_ms=old.expires_ms,
+        )
+        await self.links.add(successor)
+        for device in await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=old.event):
+            if device.value.link == link_id:
+                await self.revoke_device(organizer, device.id)
+        await self.links.remove(organizer, link_id)
+
     async def revoke_device(self, organizer: str, device_id: str) -> None:
         await self.devices.update(organizer, device_id, _revoked, self._ports.clock.now_ms())
 

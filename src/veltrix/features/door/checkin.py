@@ -20,6 +20,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.holder_versions import verify_ticket
 from veltrix.foundation.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.schemas.registration_requests import Key, TicketNumber, check_line, parse_instant
 from veltrix.foundation.schemas.registration_responses import CheckedIn, format_timestamp
 from veltrix.foundation.web.authentication import require_scope
@@ -65,7 +66,9 @@ class CheckInOperations:
         clock: Clock,
         links: Links,
         submitter: CommandSubmitter,
+        restores: RestoreStore,
     ) -> None:
+        self._restores = restores
         self._queries = queries
         self._clock = clock
         self._links = links
@@ -137,6 +140,10 @@ class CheckInOperations:
                 _add_earlier_check_in(problem)
             if problem.code == Refusal.NOT_ON_LIST:
                 _add_valid_days(problem)
+            is_unknown = problem.code == Refusal.UNKNOWN_TICKET
+            if is_unknown and await self._restores.is_skipped_ticket(event, claim.ticket_number):
+                problem.params = {**problem.params, "is_lost": True}
+                problem.members["explanation"] = "the ticket's order may have been lost in a restore"
             raise
 
     async def _verify_ticket(

@@ -19,6 +19,7 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS
+from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
 from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.formats.formatting.email_addresses import stored_email_forms
 from veltrix.foundation.schemas.registration_requests import Email, check_email, check_line, email_spellings
@@ -83,6 +84,8 @@ class SuppressionService:
     notification_ports: NotificationPorts
     hashes: AddressHashes
     clock: Clock
+    lifted: LiftedSuppressions | None
+    """None on the command line, which a stolen key cannot use."""
 
     async def page(
         self, organizer: str, email: str | None, after: tuple[str, str] | None, limit: int
@@ -139,6 +142,8 @@ class SuppressionService:
         removed = False
         for suppression in await suppressions_of(self.notification_ports, organizer, spelling_hashes):
             if suppression.category == category:
+                if self.lifted:
+                    await self.lifted.add(suppression, self.clock.now_ms())
                 removed |= await self.notification_ports.notification_settings.unsuppress(
                     organizer, suppression.address, category
                 )
@@ -171,9 +176,10 @@ class SuppressionOperations:
         clock: Clock,
         notification_ports: NotificationPorts,
         hashes: AddressHashes,
+        lifted: LiftedSuppressions,
     ) -> None:
         self._notification_ports = notification_ports
-        self._service = SuppressionService(notification_ports, hashes, clock)
+        self._service = SuppressionService(notification_ports, hashes, clock, lifted)
 
     @Operation(
         "GET",

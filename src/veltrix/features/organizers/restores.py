@@ -6,6 +6,7 @@ here which period was lost, resume their events, and confirm the access that the
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from typing import Annotated
 
@@ -40,6 +41,7 @@ class RestoreOut(msgspec.Struct):
     paused_draws: list[str]
     acknowledged: bool
     suspended: list[str] = []
+    privacy_requests_lost: bool = False
 
 
 class RestoreDecision(msgspec.Struct, forbid_unknown_fields=True):
@@ -61,6 +63,7 @@ class PauseOperations:
     restores: RestoreStore
     suspensions: Suspensions
     endpoints: Endpoints
+    replace_helpers_link: Callable[[str, str], Awaitable[None]]
 
     @Operation(
         "GET",
@@ -85,6 +88,7 @@ class PauseOperations:
             paused[Pause.DRAW],
             acknowledged=not await self.restores.is_announced(key.organizer),
             suspended=await self.suspensions.ids(key.organizer) if has_scope(key, Scope.ADMIN) else [],
+            privacy_requests_lost=restore.privacy_requests_lost,
         )
 
     @Operation(
@@ -126,4 +130,6 @@ class PauseOperations:
             if endpoint.id in suspended:
                 await self.endpoints.put_endpoint(replace(endpoint, enabled=True))
         for access_id in sorted(suspended):
+            # Unlike the other secrets, a link's URL can be read with a stolen key.
+            await self.replace_helpers_link(organizer, access_id)
             await self.suspensions.lift(organizer, access_id)

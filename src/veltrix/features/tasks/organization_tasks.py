@@ -48,7 +48,7 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.jobs.stalls import Stalls, WorkKind
 from veltrix.foundation.records.answer_files import AnswerFileStore
-from veltrix.foundation.records.restores import RestoreStore
+from veltrix.foundation.records.restores import RestoreStore, end_of_minute
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.ports.event_query import UPCOMING, EventOrder, EventQuery
@@ -127,8 +127,7 @@ class OrganizationTaskFinder:
         if (restore := await self.restores.last()) is None:
             return
         if await self.restores.is_announced(organizer):
-            until_ms = restore.restored_ms + -restore.restored_ms % 60_000  # round up to a whole minute
-            times = map(format_timestamp, (restore.backup_ms, until_ms))
+            times = map(format_timestamp, (restore.backup_ms, end_of_minute(restore.restored_ms)))
             first = await self.ports.queries.events(EventQuery(organizer, order=EventOrder.ID), "", 1)
             yield Task(TaskKind.RESTORED, values=(*times, first[0].event.spec.time_zone if first else "UTC"))
             for event in (view.event for view in views):

@@ -25,6 +25,7 @@ _LAST_RESTORE_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no
 _ID_RANGES_KEY: Final = ("*", "restore", "id_ranges")
 _STATEMENT: Final = "restore_statement"
 """The document kind that marks a bank statement as imported since the restore."""
+_SKIPPED_TICKETS: Final = "skipped_tickets"
 _ANNOUNCEMENT: Final = ("restore", "announced")
 ALL_EVENTS: Final = "all"
 
@@ -39,11 +40,13 @@ class Pause(StrEnum):
         return event.status is EventStatus.CLOSED if self is Pause.SALES else event.has_pending_draw
 
 
-class Restore(msgspec.Struct, frozen=True):
+class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
     """The times of a restore. `backup_ms` is that of the last decision in the backup."""
 
     backup_ms: int
     restored_ms: int
+    privacy_requests_lost: bool = False
+    """Whether later erasures, unsubscriptions or withdrawals of consent could not be repeated."""
 
     @property
     def code(self) -> str:
@@ -55,8 +58,13 @@ class Restore(msgspec.Struct, frozen=True):
         return self.restored_ms + limits.HOLD_AFTER_RESTORE_DAYS * limits.DAY_MS
 
 
+def end_of_minute(at_ms: int) -> int:
+    """Round up, so that a period that is shown without seconds includes its end."""
+    return at_ms + -at_ms % 60_000
+
+
 class RestoreStore:
-    """Stores restores and pauses unencrypted: they contain only times, and must survive a lost master key."""
+    """Stores restores and pauses unencrypted: they hold no names, and must survive a lost master key."""
 
     def __init__(self, documents: Documents) -> None:
         self._documents = documents
@@ -81,6 +89,18 @@ class RestoreStore:
         ranges = [*await self.id_ranges(), IdRange(restore_code(now_ms), last_seqs)]
         await self._put(_ID_RANGES_KEY, ranges, now_ms)
         self._id_ranges = ranges
+
+    async def note_skipped_tickets(self, event: Event, numbers: range, now_ms: int) -> None:
+        """Store the ticket numbers that a restore has skipped, because lost orders may have them."""
+        ranges = [*await self._skipped_tickets(event), (numbers.start, numbers.stop)]
+        await self._put((event.organizer, _SKIPPED_TICKETS, event.id), ranges, now_ms)
+
+    async def is_skipped_ticket(self, event: Event, number: int) -> bool:
+        return any(start <= number < stop for start, stop in await self._skipped_tickets(event))
+
+    async def _skipped_tickets(self, event: Event) -> list[tuple[int, int]]:
+        document = await self._documents.document(event.organizer, _SKIPPED_TICKETS, event.id)
+        return msgspec.json.decode(document.content, type=list[tuple[int, int]]) if document else []
 
     async def _put(self, key: tuple[str, str, str], value: object, now_ms: int) -> None:
         content = msgspec.json.encode(value)

@@ -25,10 +25,16 @@ class Suspensions:
         await self._documents.add([Document(organizer, _KIND, access_id, b"", now_ms, due_ms=1)])
         self._has_any = True
 
-    async def has(self, organizer: str, access_id: str) -> bool:
+    async def _is_in_use(self) -> bool:
         if self._has_any is None:
             self._has_any = bool(await self._documents.next_due([_KIND]))
-        return self._has_any and await self._documents.document(organizer, _KIND, access_id) is not None
+        return self._has_any
+
+    async def has(self, organizer: str, access_id: str) -> bool:
+        return (
+            await self._is_in_use()
+            and await self._documents.document(organizer, _KIND, access_id) is not None
+        )
 
     async def refuse(self, organizer: str, access_id: str) -> None:
         """Raise `Problem` access_suspended if this access is suspended."""
@@ -36,6 +42,8 @@ class Suspensions:
             raise Problem("access_suspended")
 
     async def ids(self, organizer: str) -> list[str]:
+        if not await self._is_in_use():
+            return []
         return [document.id async for document in all_documents(self._documents, organizer, _KIND)]
 
     async def organizers(self) -> list[str]:

@@ -7,9 +7,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
+from veltrix.domain import limits
+from veltrix.domain.commands import Envelope
 from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.foundation.records.audit_log import KIND, AuditLogRecord
-from veltrix.foundation.records.store import RecordStore
+from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ops.restoring.later_state import LaterState, surviving
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Members
@@ -44,6 +46,8 @@ class Comparison:
     later: LaterState
     organizers: list[str]
     skip_after_ms: int | None
+    audit_entries: list[Record[AuditLogRecord]] = field(default_factory=list)
+    """The entries that the backup lacks."""
     _origins: dict[tuple[str, str, str, str], Origin] = field(default_factory=dict)
     """The last use of each operation, by organizer, operation, event and target."""
 
@@ -60,6 +64,7 @@ class Comparison:
                 async for record in entries.scan(organizer):
                     if known and record.position <= known[0].position:
                         break
+                    self.audit_entries.append(record)
                     entry, document = record.value, record.document
                     origin = Origin(document.created_ms, entry.name)
                     for target in (entry.target.partition("/")[0], ""):
@@ -68,6 +73,17 @@ class Comparison:
     def origin(self, organizer: str, *operations: str, target: str = "", event: str = "") -> Origin:
         """Return the last use of one of these operations. An empty `target` matches all."""
         return max(self._origins.get((organizer, name, event, target), Origin()) for name in operations)
+
+    def origin_of_command(self, envelope: Envelope, operation: str) -> Origin:
+        """Return the command's time, and the author of the operation whose request ended next."""
+        sent_ms = envelope.stamp_ms or 0
+        ends = (
+            Origin(entry.document.created_ms, entry.value.name)
+            for entry in self.audit_entries
+            if (entry.value.operation, entry.document.organizer) == (operation, envelope.organizer)
+            and 0 <= entry.document.created_ms - sent_ms <= limits.WAIT_MAX_S * 1000
+        )
+        return Origin(sent_ms, min(ends, default=Origin()).by)
 
     def removal(
         self, organizer: str, text: str, repeat: Callable[[], Awaitable[object]], origin: Origin

@@ -13,14 +13,18 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+import msgspec
+
 from veltrix.domain import limits
 from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.ops.activity import summarize_activity
 from veltrix.ops.open_items import printable
 from veltrix.ops.restoring import later_access, later_privacy
 from veltrix.ops.restoring.comparison import Comparison, LaterChange
 from veltrix.ops.restoring.later_access import revoked_records
 from veltrix.ops.restoring.later_state import LaterState, surviving
+from veltrix.ops.restoring.orders import lost_orders
 from veltrix.ops.restoring.repair import ListedChange, RestoreReport
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Members
@@ -29,6 +33,7 @@ from veltrix.ports.paging import all_documents
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
 
+SUPPRESSIONS: Final = "suppressed addresses"
 CONSENTS: Final = "withdrawn consents"
 ERASURES: Final = "erased people"
 SEARCHES: Final[Mapping[str, Callable[[Comparison], AsyncIterator[LaterChange]]]] = {
@@ -41,7 +46,7 @@ SEARCHES: Final[Mapping[str, Callable[[Comparison], AsyncIterator[LaterChange]]]
     "revoked preview links": partial(revoked_records, "preview", "the preview link"),
     "revoked invitations": later_access.revoked_invitations,
     "removed webhook endpoints": later_access.removed_endpoints,
-    "suppressed addresses": later_privacy.later_suppressions,
+    SUPPRESSIONS: later_privacy.later_suppressions,
     CONSENTS: later_privacy.withdrawn_consents,
     ERASURES: later_privacy.erased_people,  # last, because a withdrawal stores its person's data again
 }
@@ -52,8 +57,8 @@ SEARCHES: Final[Mapping[str, Callable[[Comparison], AsyncIterator[LaterChange]]]
 class AccessOptions:
     skip_after_ms: int | None = None
     suspend: bool = False
-    review: Callable[[Sequence[ListedChange]], None] = lambda _: None
-    """Gets the list before anything is repeated. An exception leaves the restore unfinished."""
+    review: Callable[[RestoreReport], None] = lambda _: None
+    """Gets the report before anything is repeated. An exception leaves the restore unfinished."""
 
 
 @dataclass(slots=True)
@@ -86,7 +91,11 @@ class LaterChanges:
         changes = [change for found in self._changes.values() for change in found]
         self.report.later_changes = list(map(_listed, sorted(changes, key=lambda change: change.origin)))
         self.report.later_state_until = format_timestamp(self.later.until_ms) if self.later.until_ms else None
-        self.options.review(self.report.later_changes)
+        self.report.later_activity = summarize_activity(comparison.audit_entries)
+        with suppress(PortError, DecryptionError):
+            later_stores = surviving(self.later.queries), surviving(self.later.vault)
+            self.report.open_items += await lost_orders(session.foundation.ports.queries, *later_stores)
+        self.options.review(self.report)
 
     async def repeat(self, session: RestoreSession) -> None:
         await self._end_sign_ins()
@@ -100,6 +109,8 @@ class LaterChanges:
         restores = session.foundation.stores.restores
         restore = await restores.last()
         assert restore is not None, "take_precautions has saved the restore"
+        if {SUPPRESSIONS, CONSENTS, ERASURES}.intersection(self.report.may_have_returned):
+            await restores.save(msgspec.structs.replace(restore, privacy_requests_lost=True))
         for organizer in self._organizers:  # also those without events have access to check
             await restores.announce(organizer, restore)
 
@@ -114,15 +125,18 @@ class LaterChanges:
             await self.members.use_sign_in(token)
 
     async def _suspend(self, session: RestoreSession) -> None:
-        foundation = session.foundation
+        foundation, documents = session.foundation, session.foundation.ports.documents
         suspend = partial(foundation.stores.suspensions.add, now_ms=foundation.ports.clock.now_ms())
         for key in await foundation.ports.access.keys():
             await suspend(key.organizer, key.id)
         for organizer in self._organizers:
             for member in await self.members.members(organizer):
                 await suspend(organizer, member.id)
-            async for link in all_documents(foundation.ports.documents, organizer, "door_link"):
+            async for link in all_documents(documents, organizer, "door_link"):
                 await suspend(organizer, link.id)
+            # A thief could read the preview links, and the organizer gets new ones with a click.
+            for link in [link async for link in all_documents(documents, organizer, "preview")]:
+                await documents.remove(organizer, link.kind, link.id)
         settings = foundation.notification.notification_settings
         for endpoint in await settings.endpoints():
             if endpoint.enabled:

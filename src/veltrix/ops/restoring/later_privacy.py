@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from veltrix.domain.commands import ErasePerson
 from veltrix.domain.events.event import Form
 from veltrix.domain.orders.payloads import payload_of
+from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
 from veltrix.features.registrations.consents import given_consents, withdraw_consent
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
+from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.restoring.comparison import Comparison, LaterChange, Origin
 from veltrix.ops.restoring.later_erasures import LaterErasures
@@ -19,6 +22,7 @@ from veltrix.ops.restoring.later_state import surviving
 from veltrix.ops.restoring.precautions import orders_of_all_events
 from veltrix.ports.notification.settings import Reason, Suppression
 from veltrix.ports.paging import read_pages
+from veltrix.ports.queries import Filter
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
@@ -27,10 +31,8 @@ if TYPE_CHECKING:
 async def later_suppressions(comparison: Comparison) -> AsyncIterator[LaterChange]:
     """Yield the new suppressions. Only those that an organizer entered can be skipped."""
     settings = comparison.session.foundation.notification.notification_settings
-    later = surviving(comparison.later.notification_settings)
     for organizer in comparison.organizers:
-        read = partial(later.suppressions, organizer)
-        async for page in read_pages(read, None, lambda each: (each.address, each.category)):
+        async for page in _suppression_pages(comparison, organizer):
             known = await settings.suppressed([(organizer, each.address) for each in page])
             for suppression in page:
                 if suppression.category not in known.get((organizer, suppression.address), ()):
@@ -38,6 +40,21 @@ async def later_suppressions(comparison: Comparison) -> AsyncIterator[LaterChang
                     repeat = partial(_suppress, comparison.session, suppression)
                     text = f"suppress an address ({suppression.reason})"
                     yield build(organizer, text, repeat, Origin(suppression.created_ms))
+
+
+async def _suppression_pages(comparison: Comparison, organizer: str) -> AsyncIterator[Sequence[Suppression]]:
+    """Yield the later state's suppressions, and the refusals that were lifted since the backup."""
+    read = partial(surviving(comparison.later.notification_settings).suppressions, organizer)
+    async for page in read_pages(read, None, lambda each: (each.address, each.category)):
+        yield page
+    foundation = comparison.session.foundation
+    restored, later = (
+        LiftedSuppressions(documents, foundation.signer, foundation.ports.entropy).records
+        for documents in (foundation.ports.documents, surviving(comparison.later.documents))
+    )
+    async for record in later.scan(organizer):
+        if await restored.get(organizer, record.id) is None:
+            yield [record.value]
 
 
 async def _suppress(session: RestoreSession, suppression: Suppression) -> None:
@@ -62,18 +79,28 @@ async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChang
             (person,) = await decrypt_payloads(ports.vault, event.id, [payload])
             (later,) = await decrypt_payloads(later_vault, event.id, [later_payload])
             time = format_timestamp(later_order.changed_ms)
-            if person and later and (times := _withdrawals(person, later, event.spec.form, time)):
+            form, since_ms = event.spec.form, order.changed_ms
+            if person and later and (times := _withdrawals(person, later, form, since_ms, time)):
                 text = f"withdraw the consent to {', '.join(times)} in {order.id}"
                 repeat = partial(_withdraw, comparison.session, order.id, ticket, person, times)
                 yield LaterChange(event.organizer, text, repeat)
 
 
-def _withdrawals(person: Person, later: Person, form: Form, default_time: str) -> dict[str, str]:
+def _withdrawals(
+    person: Person, later: Person, form: Form, since_ms: int, default_time: str
+) -> dict[str, str]:
     """Return the time of each withdrawal, by consent. A ticket's next holder lacks consents without one."""
     recorded = {consent.key: consent.withdrawn for consent in later.consents if consent.withdrawn}
+    # A consent that was given anew was withdrawn in between, and a thief may have given it.
+    known_times = {consent.time for consent in person.consents}
+    renewed = {
+        consent.key
+        for consent in later.consents
+        if consent.time not in known_times and (parse_instant(consent.time or "") or 0) > since_ms
+    }
     return {
         key: recorded.get(key, default_time)
-        for key in sorted(given_consents(person, form) - given_consents(later, form))
+        for key in sorted(given_consents(person, form) - (given_consents(later, form) - renewed))
         if key in recorded or later.email == person.email
     }
 
@@ -89,10 +116,13 @@ async def _withdraw(
 
 
 async def erased_people(comparison: Comparison) -> AsyncIterator[LaterChange]:
-    erasures = LaterErasures(comparison.session)
+    erasures, queries = LaterErasures(comparison.session), comparison.session.foundation.ports.queries
     for record in surviving(comparison.later.read_erasures)():
         envelope = decode_command(record)
-        view = await comparison.session.foundation.ports.queries.event(envelope.event)
-        text = f"erase a person in {view.event.spec.slug if view else envelope.event}"
-        repeat = partial(erasures.repeat, envelope)
-        yield comparison.removal(envelope.organizer, text, repeat, Origin(envelope.stamp_ms or 0))
+        assert isinstance(envelope.body, ErasePerson), "only erasures are read"
+        view = await queries.event(envelope.event)
+        orders = await queries.registrations(Filter(envelope.event, person=envelope.body.person), -1, 1)
+        who = f"a person of order {orders[0].id}" if orders else "a person"
+        text = f"erase {who} in {view.event.spec.slug if view else envelope.event}"
+        origin = comparison.origin_of_command(envelope, "erasePerson")
+        yield comparison.removal(envelope.organizer, text, partial(erasures.repeat, envelope), origin)

@@ -74,11 +74,7 @@ def copy_old_directory(data: DataDirectory, old: Path, step: Step) -> None:
             for file in (old / name, old / f"{name}-wal"):
                 if file.is_file():
                     copy_file(file, staging / "later" / file.name)
-        if not _is_same_installation(data.path, staging / "later"):
-            raise Mismatch(
-                f"{old} has no data of the restored installation; name its old data directory, "
-                "or omit --later-data if that is lost"
-            )
+        require_same_installation(data.path, staging / "later", old)
         if _stamped_ms(staging / "later") < _stamped_ms(data.path):
             raise Mismatch(
                 f"{old} is older than the restored data; name the old data directory. If {data.path} was "
@@ -135,6 +131,15 @@ async def opened_later_state(data: DataDirectory) -> AsyncIterator[LaterState]:
         if (data.later / LOG).is_file():
             later.read_erasures = partial(later_erasures, data.log, data.later / LOG)
         yield later
+
+
+def require_same_installation(directory: Path, other: Path, source: Path) -> None:
+    """Raise `Mismatch` unless `other`, which is `source` or its copy, has data of the same installation."""
+    if not _is_same_installation(directory, other):
+        raise Mismatch(
+            f"{source} has no data of the restored installation; name its old data directory, "
+            "or omit --later-data if that is lost"
+        )
 
 
 def _is_same_installation(directory: Path, other: Path) -> bool:

@@ -22,6 +22,8 @@ from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.precautions import event_item, orders_of_all_events
 from veltrix.ops.restoring.repair import RestoreReport, Stores
+from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
@@ -35,8 +37,8 @@ _HELD_INVOICE_REMEDY: Final = (
 )
 _WITHHELD_INVOICE_REMEDY: Final = "The organizer asks the buyer for a copy, or else issues the invoice."
 _LATER_ORDER_REMEDY: Final = (
-    "The organizer looks for each order on the new server, and enters or refunds it there. The listed "
-    "invoices belong in the books, and must not be issued again."
+    "Give the organizer this list of lost orders. They look for each in the console, and enter or refund "
+    "it. The listed invoices belong in the books, and must not be issued again."
 )
 
 
@@ -77,26 +79,37 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
 
 async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
     """List the orders that a replaced server changed after `after_ms`, which its replacement may lack."""
-    items = []
-    async for event, order in orders_of_all_events(stores.queries):
-        if order.changed_ms > after_ms:
-            (data,) = await decrypt_registrations(stores.vault, [order])
-            buyer = f"{data.person.name} <{data.person.email}>" if data.person else "erased"
-            parts = [
-                buyer,
-                f"{len(order.tickets(with_ended=True))} ticket(s)",
-                order.status,
-                format_timestamp(order.changed_ms),
-            ]
-            if order.payment and order.payment.paid_minor:
-                parts.append(f"{amount(order.payment.paid_minor, order.currency, 'en')} paid")
-            parts += (
-                f"{'credit note' if invoice.cancels else 'invoice'} {invoice.name}"
-                for invoice in order.invoices or ()
-            )
-            text = ", ".join(parts)
-            items.append(_item("later_order", event, order, text, _LATER_ORDER_REMEDY))
-    return items
+    return [
+        await _later_order_item(stores.vault, event, order)
+        async for event, order in orders_of_all_events(stores.queries)
+        if order.changed_ms > after_ms
+    ]
+
+
+async def lost_orders(restored: Queries, later: Queries, later_vault: Vault) -> list[OpenItem]:
+    """List the orders of the later state that the restored ledger lacks."""
+    return [
+        await _later_order_item(later_vault, event, order)
+        async for event, order in orders_of_all_events(later)
+        if await restored.registration(order.id, deleted=True) is None
+    ]
+
+
+async def _later_order_item(vault: Vault, event: Event, order: Registration) -> OpenItem:
+    (data,) = await decrypt_registrations(vault, [order])
+    parts = [
+        f"{data.person.name} <{data.person.email}>" if data.person else "erased",
+        f"{len(order.tickets(with_ended=True))} ticket(s)",
+        order.status,
+        format_timestamp(order.changed_ms),
+    ]
+    if order.payment and order.payment.paid_minor:
+        parts.append(f"{amount(order.payment.paid_minor, order.currency, 'en')} paid")
+    parts += (
+        f"{'credit note' if invoice.cancels else 'invoice'} {invoice.name}"
+        for invoice in order.invoices or ()
+    )
+    return _item("later_order", event, order, ", ".join(parts), _LATER_ORDER_REMEDY)
 
 
 def _item(kind: str, event: Event, order: Registration, text: str, remedy: str) -> OpenItem:

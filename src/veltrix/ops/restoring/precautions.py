@@ -15,6 +15,8 @@ import asyncio
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Final
 
+import msgspec
+
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Command, Envelope, ExtendHold, MarkRestored
@@ -108,7 +110,7 @@ async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSessi
     restores = session.foundation.stores.restores
     if restore := await restores.last():
         since_ms = min(filter(None, [restore.backup_ms, *outdated_since_ms]))
-        await restores.save(Restore(since_ms, restore.restored_ms))
+        await restores.save(msgspec.structs.replace(restore, backup_ms=since_ms))
 
 
 async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
@@ -223,8 +225,9 @@ async def _save_restore(foundation: Foundation) -> Restore:
     previous = await foundation.stores.restores.last()
     # Include the period of a recent restore, whose lost bank transfers may not have been recorded again yet.
     if previous is not None and now_ms < previous.holds_until_ms:
-        backup_ms = min(backup_ms, previous.backup_ms)
-    restore = Restore(backup_ms, now_ms)
+        restore = Restore(min(backup_ms, previous.backup_ms), now_ms, previous.privacy_requests_lost)
+    else:
+        restore = Restore(backup_ms, now_ms)
     await foundation.stores.restores.save(restore)
     return restore
 
@@ -251,13 +254,11 @@ async def _mark_restored(foundation: Foundation, view: EventView, restore: Resto
     if await foundation.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
         since_ms = max(view.event.created_ms, view.counters.restored_ms)
         numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.tickets_skipped)
-        await submit(
-            foundation,
-            view.event,
-            MarkRestored(restore.restored_ms, numbers_to_skip),
-            subject="",
-            restore=restore,
-        )
+        command = MarkRestored(restore.restored_ms, numbers_to_skip)
+        marked = (await submit(foundation, view.event, command, subject="", restore=restore)).result_fact
+        if marked and (next_number := marked.fact.ticket_number):
+            skipped = range(next_number - numbers_to_skip, next_number)
+            await foundation.stores.restores.note_skipped_tickets(view.event, skipped, restore.restored_ms)
 
 
 async def _extend_holds(foundation: Foundation, event: Event, restore: Restore) -> None:
@@ -275,7 +276,7 @@ async def _extend_holds(foundation: Foundation, event: Event, restore: Restore) 
 
 async def submit(
     foundation: Foundation, event: Event, command: Command, subject: str, restore: Restore
-) -> None:
+) -> DecidedCommand:
     """Append a command and wait for its decision, without using the event's keys.
 
     The keys are gone after the event's retention period, or if the vault was lost.
@@ -294,6 +295,7 @@ async def submit(
     outcome = await gateway.append_and_wait(envelope, partition_of(event.id), limits.WAIT_DEFAULT_S, trace="")
     if not isinstance(outcome, DecidedCommand):
         raise Unavailable(f"a command for event {event.id} was not decided in time; run this again")
+    return outcome
 
 
 async def _count_awaited_transfers(queries: Queries, event: Event, restore: Restore) -> int:

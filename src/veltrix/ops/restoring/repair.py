@@ -21,6 +21,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.rules_versions import Since
 from veltrix.formats.encoding.wire import decode_fact, encode_fact
 from veltrix.observability.metrics import NullMetrics
+from veltrix.ops.activity import Activity
 from veltrix.ops.audit import AuditReport, Step, audit
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.replay import VatLosses, replay
@@ -129,6 +130,8 @@ class RestoreReport:
     """The action taken for each replaced database file."""
     lost_period: LostPeriod | None = None
     later_changes: list[ListedChange] = field(default_factory=list)
+    later_activity: list[Activity] = field(default_factory=list)
+    """All changes that keys and members have made since the backup."""
     later_state_until: str | None = None
     """The end of the later state in which these changes were found."""
     may_have_returned: list[str] = field(default_factory=list)

@@ -110,7 +110,8 @@ class ProbeOperations:
             yield Diagnosis("background_tasks", f"background work has stopped: {failed}", remedy)
         if not appends.can_append:
             problem, remedy = CHECK_EXPLANATIONS["commands_accepted"]
-            yield diagnosis_from_error("commands_accepted", problem, appends.error, remedy)
+            error = settings.log_problem() or appends.error  # the check knows more than a failed append
+            yield diagnosis_from_error("commands_accepted", problem, error, remedy)
 
     @Operation(
         "GET",

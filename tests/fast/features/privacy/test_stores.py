@@ -83,6 +83,7 @@ EXEMPT_STORES_BY_REASON = {
         notices.notices notices.recipients notices.listed notices.attempts notices.bounces
         outreach.suppressions
     """,
+    "has a keyed hash of the address, to keep mail away after a restore, and expires": "lifted_suppression",
     "repeats the ledger's keyed hash of the address while an order is active": "journal.order_rows",
     "has keyed hashes for a day, to protect the owner of the address": "mail-count withheld-receipt",
     "has keyed hashes for 30 days, for the same purpose": "combined-mail lifted-mail-limit",

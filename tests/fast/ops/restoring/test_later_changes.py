@@ -4,9 +4,11 @@ The state of the platform that the restore replaces serves as the later state.
 """
 
 import asyncio
+import re
 from contextlib import asynccontextmanager
 from copy import deepcopy
 from functools import partial
+from html import unescape
 
 import pytest
 
@@ -18,7 +20,10 @@ from tests.support.payments.restores import ALL_STORES, RestoredShop
 from tests.support.stored_kinds import record_kinds, tables
 from veltrix.domain.commands import ErasePerson
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.features.messaging.suppressions import email_hashes
 from veltrix.formats.encoding.wire import decode_command
+from veltrix.foundation.schemas.registration_requests import parse_instant
+from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.authorization import Audience
 from veltrix.ops.open_items import ReadOnlyStores
 from veltrix.ops.payment_check import judge_open_items
@@ -30,6 +35,7 @@ from veltrix.ops.restoring.session import RestoreSession
 from veltrix.ops.restoring.steps import open_items
 from veltrix.ports.documents import Document
 from veltrix.ports.members import Role
+from veltrix.ports.notification.settings import Reason, Suppression
 
 pytestmark = pytest.mark.extended
 
@@ -46,6 +52,7 @@ SEARCH_BY_PLACE = {
     "outreach.endpoints": "removed webhook endpoints",
     "outreach.secrets": "removed webhook endpoints",
     "outreach.suppressions": "suppressed addresses",
+    "lifted_suppression": "suppressed addresses",
     "ledger.registrations": "withdrawn consents",
     "vault.keys": "erased people",
 }
@@ -233,8 +240,8 @@ async def test_the_list_names_the_author_and_comes_before_any_change():
     class Declined(Exception):
         pass
 
-    def decline(changes):
-        raise Declined(changes)
+    def decline(report):
+        raise Declined(report.later_changes)
 
     async with installation() as running:
         grants = await grant_all(running.site, [access_kinds.member])
@@ -289,6 +296,7 @@ async def test_without_a_later_state_sign_ins_end_and_keys_and_links_keep_workin
             assert text in page
         manager = await signed_in(running.platform, running._members, Role.MANAGER)
         assert "Who has access" not in await manager.open("/console/restore")
+        assert "Erasures and unsubscriptions" in page
 
 
 @in_simulated_time
@@ -303,7 +311,9 @@ async def test_a_lost_part_of_the_later_state_is_named_and_the_rest_is_repeated(
 
 @in_simulated_time
 async def test_suspended_access_works_again_once_an_owner_confirms_it():
+    """A thief could read the helpers' links and preview links, so their URLs never work again."""
     kinds = (access_kinds.api_key, access_kinds.helpers_link, access_kinds.device, access_kinds.endpoint)
+    kinds += (access_kinds.preview_link,)
     async with installation() as running:
         site = running.site
         grants, (member, _) = await grant_all(site, kinds), await site.invite()
@@ -332,9 +342,134 @@ async def test_suspended_access_works_again_once_an_owner_confirms_it():
             await owner.client.post(
                 "/console/restore", data={"csrf": owner.hidden_fields()["csrf"], "confirm": access_id}
             )
-        assert (await working(grants), await disabled.works()) == (names(*kinds), False)
+        assert (await working(grants), await disabled.works()) == ({"api_key", "endpoint"}, False)
+        links = (await site.api("GET", "/doors"))["items"]
+        assert sorted(link["label"] for link in links) == ["", "Main entrance"]
+        assert all([await site.answers(link["url"]) for link in links])
         assert await site.submit((await site.api("POST", f"{member}/links"))["url"])
         assert await running.doctor() == {"unaccounted money": "none"}
+
+
+@in_simulated_time
+async def test_suspended_access_is_marked_wherever_it_is_listed_and_can_be_removed():
+    kinds = (access_kinds.member, access_kinds.api_key, access_kinds.helpers_link, access_kinds.endpoint)
+    async with installation() as running:
+        await grant_all(running.site, kinds)
+        await running.back_up()
+        await running.restore(suspend=True)
+        owner = await running.owner()
+        assert (await owner.open("/console/team")).count(">Suspended<") == 2
+        assert ">Invited<" not in owner.page.text
+        for path in ("keys", "webhooks", f"events/{running.site.event}/door"):
+            assert ">Suspended<" in await owner.open(f"/console/{path}"), path
+
+        page = await owner.open("/console/restore")
+        assert "Erasures and unsubscriptions" not in page
+        assert 'name="action" value="remove"' in page
+        removable = re.findall(r'name="remove" value="(\w+)"', page)
+        assert {access_id.partition("_")[0] for access_id in removable} == {"key", "dlk", "ep"}
+        for access_id in removable:
+            assert access_id not in await owner.send({"remove": access_id})
+            assert (owner.page.url.path, bool(owner.confirmation)) == ("/console/restore", True)
+
+
+@in_simulated_time
+async def test_an_unsubscription_is_repeated_although_a_key_has_lifted_it():
+    async with installation() as running:
+        site = running.site
+
+        async def unsubscribe_and_lift(email):
+            (address, *_) = email_hashes(running.platform.signer, "acme", email)
+            unsubscription = Suppression("acme", address, "message", Reason.UNSUBSCRIBE, created_ms=1)
+            await running.platform.notification_settings.suppress([unsubscription])
+            await site.api("DELETE", f"/suppressions/{email}?category=message")
+            return address
+
+        await unsubscribe_and_lift("before@example.org")
+        await running.back_up()
+        dora = await unsubscribe_and_lift("dora@example.org")
+        await running.restore(skip_after_ms=0)
+        assert [each["address"] for each in (await site.api("GET", "/suppressions"))["items"]] == [dora]
+
+
+@in_simulated_time
+async def test_refusals_are_repeated_although_a_key_has_undone_them_in_the_order():
+    async with installation() as running:
+        site = running.site
+        (undone, _), (kept, _) = [await site.order(answers={"news": True}) for _ in range(2)]
+        await running.back_up()
+        for is_given in (False, True):
+            await site.api("PATCH", undone, {"answers": {"news": is_given}})
+        await site.api("PATCH", kept, {"answers": {"news": True}, "metadata": {"seen": "yes"}})
+        for is_wanted in (False, True):
+            await site.api("PATCH", f"{kept}/preferences", {"categories": {"reminder": is_wanted}})
+        await running.restore(skip_after_ms=0)
+        assert [(await site.api("GET", path))["answers"]["news"] for path in (undone, kept)] == [False, True]
+        assert [each["category"] for each in (await site.api("GET", "/suppressions"))["items"]] == [
+            "reminder"
+        ]
+
+
+@in_simulated_time
+async def test_the_report_names_lost_orders_erased_orders_and_each_authors_first_change():
+    async with installation() as running:
+        site = running.site
+        erased, email = await site.order()
+        site.key = (await site.api("POST", "/keys", {"scopes": ["admin", "write"], "label": "Web"}))["secret"]
+        await running.back_up()
+        await site.invite("owner")
+        await asyncio.sleep(1)
+        await site.api("POST", f"/events/{site.event}/erasures", {"email": email})
+        _, buyer = await site.order()
+        report = await running.restore()
+        (erasure,) = report.later_changes
+        assert (erased.rpartition("/")[2] in erasure.text, erasure.by) == (True, "Web")
+        first = report.later_activity[0]
+        assert (first.name, first.operation, first.first_at < erasure.at) == ("Web", "inviteMember", True)
+        assert [buyer in item.said for item in report.open_items] == [True]
+
+
+@in_simulated_time
+async def test_the_door_tells_the_ticket_of_a_lost_order_from_a_cancelled_one():
+    async with installation() as running:
+        site = running.site
+
+        async def ticket(*, is_cancelled):
+            path, _ = await site.order()
+            number = (await site.api("GET", path))["registration"]["seats"][0]["number"]
+            if is_cancelled:
+                await site.api("POST", f"{path}/cancel", {})
+            return running.platform.signer.ticket(site.event, number, 1)
+
+        before = await ticket(is_cancelled=True)
+        await running.back_up()
+        lost = await ticket(is_cancelled=False)
+        await running.restore()
+        after = await ticket(is_cancelled=True)
+        owner, results = await running.owner(), []
+        for code in (before, lost, after):
+            await owner.open(f"/console/events/{site.event}/door?show=ticket")
+            results.append("technical failure" in await owner.send({"ticket": code}))
+        assert results == [False, True, False]
+
+        page = await owner.send({}, f"/console/events/{site.event}/door/here")
+        headers = {"x-door": re.search(r'"csrf":"([^"]+)"', unescape(page))[1]}
+        scan = {"scan_id": "1", "scanned_at": "2031-10-04T19:00:00Z", "ticket": lost}
+        sent = await owner.client.post(f"/door/{site.event}/scans", json={"scans": [scan]}, headers=headers)
+        assert sent.json()["results"][0]["result"] == "lost"
+
+
+@in_simulated_time
+async def test_the_home_page_and_the_restore_page_end_the_lost_period_at_the_same_minute():
+    async with installation() as running:
+        await running.back_up()
+        await running.restore()
+        owner = await running.owner()
+        lost_until_ms = parse_instant((await running.site.api("GET", "/restore"))["lost_until"])
+        assert lost_until_ms % 60_000, "the end needs rounding"
+        end = format_timestamp(lost_until_ms + 60_000)[14:16]
+        for path in ("/console", "/console/restore"):
+            assert f":{end}" in (await owner.open(path)).partition("A backup was restored")[2][:250], path
 
 
 @in_simulated_time

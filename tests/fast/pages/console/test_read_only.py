@@ -66,5 +66,28 @@ async def test_pages_searches_exports_and_the_doors_list_need_no_write(monkeypat
         await owner.open(people)
         await owner.send({"action": "download"})
         assert owner.page.content.startswith(b"PK")
-        await owner.open(f"/console/events/{event}/print/attendance-list")
+        editor = f"/console/events/{event}/print"
+        assert f'action="{editor}/attendance-list"' in await owner.open(f"{editor}?kind=lists")
+        await owner.open(f"{editor}/attendance-list")
         assert owner.page.content.startswith(b"%PDF")
+
+
+async def test_forms_that_were_open_before_print_or_say_at_once_how_to_admit_people(monkeypatch):
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        site, owner = Site(platform.client, platform.key, event=event), await sign_in()
+        link = await site.api("POST", f"/events/{event}/doors")
+        base = f"/console/events/{event}"
+        await owner.open(f"{base}/print?kind=lists")
+        form = owner.hidden_fields()
+        refuse(platform.documents, "add", "change")
+        health = type(platform.service.foundation.submitter.gateway.append_health)
+        monkeypatch.setattr(health, "can_append", False)
+
+        await owner.send(form | {"action": "print"})
+        assert owner.page.content.startswith(b"%PDF")
+        for path in ("door/here", "door"):
+            page = await owner.send(form | {"ticket": "T1"}, f"{base}/{path}")
+            assert "already joined keep working" in page and f"{base}/print/attendance-list" in page
+        refusal = await site.send("POST", link["url"], data={"name": "Ines"})
+        assert (refusal.status_code, "printed list" in refusal.text) == (503, True)

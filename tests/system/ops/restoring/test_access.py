@@ -52,11 +52,14 @@ async def test_an_operator_previews_and_skips_a_thiefs_work_and_suspends_access(
     repeated, _, skipped = out.partition("NOT be repeated")
     assert (code, "revoke the API key" in repeated) == (1, True), out
     assert "remove the manager" in skipped and "erase a person" in skipped, out
+    assert "inviteMember" in repeated, out
     assert (await platform.run("serve", "--port", "0"))[0] == 3
 
     code, out = await platform.run("restore")
     assert (code, "veltrix member invite --organizer acme" in out) == (0, True), out
     assert not (platform.directory / "later").exists()
+    for kind in ("key", "member"):
+        assert "suspended" in (await platform.run(kind, "list"))[1]
     await platform.start()
     assert not await site.answers("/v1/members", site.key)
     site.key = await platform.key()
@@ -68,9 +71,12 @@ async def test_an_operator_previews_and_skips_a_thiefs_work_and_suspends_access(
 
 
 async def test_without_a_later_state_the_restore_signs_out_and_names_what_may_be_back(platform, tmp_path):
-    _, grants, restore = await backed_up_site(platform, tmp_path / "backups")
-    await move_away(platform)
-    code, out = await platform.run(*restore, "--pause-sales")
+    site, grants, restore = await backed_up_site(platform, tmp_path / "backups")
+    _, buyer = await site.order()
+    old = await move_away(platform)
+    _, out = await platform.run(*restore, "--preview")
+    assert "Could not look for: revoked API keys" in out and "No later change" not in out, out
+    code, out = await platform.run("restore", "--pause-sales")
     assert code == 0, out
     for text in ("erasures and revocations from 2", "may have returned: revoked API keys", "Ended 1 console"):
         assert text in out
@@ -78,6 +84,19 @@ async def test_without_a_later_state_the_restore_signs_out_and_names_what_may_be
     assert await working(grants) == {"api_key", "member", "personal_data"}
     _, out = await platform.run("doctor", "--url", platform.url)
     assert "✓ unaccounted money: none" in out and "! paused sales: 1 item(s) of acme" in out, out
+    code, out = await platform.run("restore", "--check", "--later-data", str(old))
+    assert (code, out.count("@example.org>"), buyer in out) == (1, 1, True), out
+    assert "No notice is held" in (await platform.run("notice", "release", "--organizer", "nobody"))[1]
+
+
+async def test_revoking_a_key_lists_what_it_has_done(platform):
+    site = Site(platform.public, await platform.key())
+    await site.open_event()
+    link = await site.api("POST", f"/events/{site.event}/doors")
+    (key,) = (await site.api("GET", "/keys"))["items"]
+    await platform.stop()
+    code, out = await platform.run("key", "revoke", key["id"])
+    assert (code, "createDoorLink" in out, link["id"] in out) == (0, True, True), out
 
 
 async def test_lost_and_emptied_files_of_the_old_directory_revoke_nothing(platform, tmp_path):

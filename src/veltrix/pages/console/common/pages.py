@@ -10,7 +10,7 @@ the page at the form's own address is shown with the input and the problem.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial, wraps
 from typing import Any, Final, TypeVarTuple
@@ -111,6 +111,8 @@ class Visitor:
         self._is_series_updating = False
         self._refused: RefusedForm | None = request.scope.get(_REFUSED_FORM)
         self._submitted = self._refused.fields if self._refused else {}
+        self.suspended: Sequence[str] = ()
+        """The ids of the organizer's members, keys, links and endpoints that a restore has suspended."""
 
     @property
     def query(self) -> Fields:
@@ -213,6 +215,7 @@ class Visitor:
             series_updating=self._is_series_updating,
             standing_notice=None if problem else self._standing_notice(),
             can_save=self.console.can_save(),
+            suspended=self.suspended,
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
             problem=problem,
@@ -338,6 +341,7 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
         request.page = request.page._replace(branding=await console.brandings.find(organizer))
         visitor = Visitor(console, request, session, console.router)
         visitor.check_access()
+        visitor.suspended = await console.suspensions.ids(organizer)
         request.page = request.page._replace(mail_state=await console.mail_states.of(organizer))
         # Long-running responses call this to check that the member has not lost access.
         request.recheck_access = partial(_recheck_access, console, request)
@@ -455,7 +459,7 @@ class ConsolePages:
         during an outage of writing, such as a full disk.
         """
         self.can_save = can_save
-        self._suspensions = suspensions
+        self.suspensions = suspensions
         self.has_rules = has_rules
         self.outdated_translations = outdated_translations
         self.provider_traits = provider_traits
@@ -499,7 +503,7 @@ class ConsolePages:
         self, request: HttpRequest, member: Member, sponsors: tuple[str, ...]
     ) -> HttpResponse:
         """Sign a member in, and redirect to the page they requested or to the event list."""
-        await self._suspensions.refuse(member.organizer, member.id)
+        await self.suspensions.refuse(member.organizer, member.id)
         secret = await self.sign_ins.start_session(
             member, request.headers.get(b"user-agent", b"").decode("latin-1"), sponsors
         )

@@ -51,6 +51,7 @@ from veltrix.pages.console.door.legacy_sales import Sale, sale_settings
 from veltrix.pages.console.door.scans import Result, Scanner, Scans, ticket_json
 from veltrix.pages.console.door.slot_settings import row_titles, schedule_rule, slot_settings
 from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
+from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
 
 _FIELDS_MAX: Final = 10
@@ -140,6 +141,10 @@ class HelperPages(PageGroup):
             device_secret = await access.join(cached_event, link, name, user_agent)
         except Problem as problem:
             return await self._render_join_form(request, name, problem)
+        except PortError:
+            if self.console.can_save():  # a brief outage
+                raise
+            return await self._render_join_form(request, name, Problem("unavailable"))
         return self.redirect_to_check_in(event_id, device_secret, link.value.until_ms)
 
     def redirect_to_check_in(self, event: str, secret: str, until_ms: int) -> HttpResponse:
@@ -186,6 +191,7 @@ class HelperPages(PageGroup):
             name=name,
             faults=faults,
             closed=False,
+            is_read_only=problem is not None and problem.code == "unavailable",
             dates=occurrence_options,
         )
         response.status = 410 if link is None else 200 if problem is None else problem.status

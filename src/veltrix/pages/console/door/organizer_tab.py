@@ -45,6 +45,7 @@ from veltrix.pages.console.door.devices import Devices
 from veltrix.pages.console.door.helper_page import HelperPages
 from veltrix.pages.console.door.scans import RESULT_BY_PROBLEM_CODE, scan_result
 from veltrix.ports.access import Scope
+from veltrix.ports.errors import PortError
 
 _MEMBER_DEVICE_LIFETIME_MS: Final = 18 * 3_600_000
 _DIALOG_TEMPLATES: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
@@ -111,6 +112,8 @@ class DoorPages(PageGroup):
     async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Check a ticket in, or undo its check-in. Resubmitting the form has no further effect."""
         event = await read_event(visitor)
+        if not self.console.can_save():
+            return _read_only_page(visitor, event)
         scan = {"ticket": fields.get("ticket", "").strip(), "undo": bool(fields.get("undo"))}
         scan["scan_id"] = fields.get("key") or visitor.new_key()
         if fields.get("list"):
@@ -118,6 +121,10 @@ class DoorPages(PageGroup):
         try:
             ticket = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
+            if scan_result(problem) == "lost":
+                words = visitor.text["doors"]["refused"]["lost"]
+                faults = {"ticket": f"{words['title']}. {words['text']}"}
+                return _render(visitor, "check_ticket.html", event, seat=None, fields=fields, faults=faults)
             # Every refusal that means a cancelled ticket gets the same message.
             shown_problem = (
                 Problem(Refusal.UNKNOWN_TICKET) if scan_result(problem) == "cancelled" else problem
@@ -157,6 +164,14 @@ class DoorPages(PageGroup):
     async def open_on_this_device(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         event = await read_event(visitor)
+        try:
+            return await self._open_check_in(visitor, event)
+        except PortError:
+            if self.console.can_save():  # a brief outage
+                raise
+            return _read_only_page(visitor, event)
+
+    async def _open_check_in(self, visitor: Visitor, event: EventOut) -> HttpResponse:
         helper = await self._devices.find_helper(visitor.request, event.id)
         if helper is not None:
             await self._devices.access.bind_to_session(helper.device, visitor.visit.session)
@@ -245,6 +260,13 @@ class DoorPages(PageGroup):
             offers_days=bool(_suggested_days(event)),
             secure=_can_scan(self.console.settings.current.base_url),
         )
+
+
+def _read_only_page(visitor: Visitor, event: EventOut) -> HttpResponse:
+    """Say how to admit people while nothing can be saved. Waiting for the disk would hold up the queue."""
+    response = _render(visitor, "door_read_only.html", event, may_print=visitor.api.may(Scope.READ))
+    response.status = 503
+    return response
 
 
 def _render(

@@ -228,6 +228,8 @@ def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
 
 def scan_result(problem: Problem) -> str:
     """The name of the reason for which a ticket was refused."""
+    if problem.params.get("is_lost"):
+        return "lost"
     if problem.code == Refusal.NOT_CONFIRMED:
         # The last word of the explanation is the registration's status.
         status = str(problem.members.get("explanation", "")).rpartition(" ")[2]

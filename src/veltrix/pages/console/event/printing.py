@@ -78,20 +78,15 @@ class PrintPages(PageGroup):
 
     @console_form("/events/{event}/print", "printForm", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Preview or save the design. The action "print" saves it and then redirects to the PDF."""
+        """Preview or save the design. The action "print" saves it if it can, and redirects to the PDF."""
         event = await read_event(visitor)
         kind = _kind(fields)
         action = fields.get("action", "")
         if action == "preview":
             return await self._page(visitor, event, kind, fields)
-        with on_problem(self._page, visitor, event, kind, fields):
-            # The API replaces the whole design, so the saved designs of the other kinds are sent too.
-            design = msgspec.structs.asdict(await _design(visitor)) | {
-                kind: _parse_design(visitor, event, kind, fields)
-            }
-            await visitor.api.put(f"/v1/events/{event.id}/print-design", design)
-            if fields.get("for_all"):  # also make it the organizer's default design
-                await visitor.api.put("/v1/print-design", design)
+        if action != "print" or self.console.can_save():
+            with on_problem(self._page, visitor, event, kind, fields):
+                await _save_design(visitor, event, kind, fields)
         editor_path = f"/console/events/{event.id}/print"
         attendee_filters = selection_of(visitor)
         if action != "print":
@@ -272,3 +267,13 @@ def _ticket_type_keys(event: EventOut) -> dict[str, list[str]]:
 
 async def _design(visitor: Visitor) -> PrintDesign:
     return await visitor.api.read(PrintDesign, f"/v1/events/{visitor.event_id}/print-design")
+
+
+async def _save_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> None:
+    # The API replaces the whole design, so the saved designs of the other kinds are sent too.
+    design = msgspec.structs.asdict(await _design(visitor)) | {
+        kind: _parse_design(visitor, event, kind, fields)
+    }
+    await visitor.api.put(f"/v1/events/{event.id}/print-design", design)
+    if fields.get("for_all"):  # also make it the organizer's default design
+        await visitor.api.put("/v1/print-design", design)

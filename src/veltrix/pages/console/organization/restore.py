@@ -9,10 +9,12 @@ from __future__ import annotations
 
 from veltrix.features.organizers.restores import RestoreOut
 from veltrix.features.tasks.kinds import RESTORE_PAGE
+from veltrix.foundation.records.restores import end_of_minute
 from veltrix.foundation.schemas.events import EventOut, EventPage
+from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.access.remaining_access import RemainingAccess, all_access
-from veltrix.pages.console.common.confirmation import count_recipients
+from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.pages.console.common.pages import (
     Fields,
     PageGroup,
@@ -37,6 +39,7 @@ class RestorePages(PageGroup):
         return visitor.page(
             "restore.html",
             restore=restore,
+            lost_until_ms=end_of_minute(parse_instant(restore.lost_until or "") or 0),
             access=[(each, _page_of(each)) for each in access],
             zone=next((event.time_zone for event in any_event.items), "UTC"),
             sales=await _events(visitor, restore.paused_sales),
@@ -47,10 +50,25 @@ class RestorePages(PageGroup):
 
     @console_form("/restore", "resumeAfterRestore", Scope.WRITE)
     async def submit(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        if fields.get("remove"):
+            return await _remove_access(visitor, fields)
         lists = ("resume_sales", "keep_closed", "run_draws", "confirm")
         ids = {name: fields.get(name, "").split() for name in lists}
         await visitor.api.post("/v1/restore/resolve", {**ids, "acknowledge": "acknowledge" in fields})
         return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, "saved")
+
+
+async def _remove_access(visitor: Visitor, fields: Fields) -> HttpResponse:
+    """Revoke a key or a helpers' link, or delete an endpoint."""
+    for access in await all_access(visitor.api):
+        if access.id == fields["remove"]:
+            if not has_confirmed(fields):
+                who = access.label or access.id
+                return ask_confirmation(
+                    visitor, None, fields, "remove_access", people=0, who=who, back_url=RESTORE_PAGE
+                )
+            await visitor.api.delete(access.path)
+    return visitor.redirect(RESTORE_PAGE, "saved")
 
 
 def _page_of(access: RemainingAccess) -> str:

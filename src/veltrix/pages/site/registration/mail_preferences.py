@@ -19,6 +19,7 @@ from msgspec import Meta
 
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS, MESSAGES
+from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
 from veltrix.features.messaging.suppressions import address_hashes, suppressions_of
 from veltrix.features.privacy.news_consents import NewsConsents
 from veltrix.features.registrations.access import RegistrationAccess
@@ -73,7 +74,7 @@ def _preferences_page(method: str, path: str, name: str, open_to: Audience) -> O
 
 
 class MailPreferencePages:
-    def __init__(
+    def __init__(  # noqa: PLR0913, PLR0917 - one for each dependency
         self,
         vault: Vault,
         clock: Clock,
@@ -85,7 +86,9 @@ class MailPreferencePages:
         registrations: RegistrationOperations,
         tickets: ResendTicketsOperations,
         news_consents: NewsConsents,
+        lifted: LiftedSuppressions,
     ) -> None:
+        self._lifted = lifted
         self._vault = vault
         self._clock = clock
         self._settings = settings
@@ -239,6 +242,7 @@ class MailPreferencePages:
             return
         for suppression in await suppressions_of(self._notification_ports, organizer, email_hashes):
             if suppression.category == category and suppression.reason is Reason.UNSUBSCRIBE:
+                await self._lifted.add(suppression, self._clock.now_ms())
                 await notification_settings.unsuppress(organizer, suppression.address, category)
 
     async def _subscriptions(self, organizer: str, email_hashes: Sequence[str]) -> dict[str, bool]:

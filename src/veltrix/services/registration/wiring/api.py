@@ -352,7 +352,9 @@ def _lists(base: Foundation, features: Features) -> list[object]:
 
 def _door(base: Foundation, features: Features) -> list[object]:
     return [
-        CheckInOperations(base.ports.queries, base.ports.clock, base.links, base.submitter),
+        CheckInOperations(
+            base.ports.queries, base.ports.clock, base.links, base.submitter, base.stores.restores
+        ),
         features.door_lists,
         WalkInOperations(base.ports.queries, base.settings, base.submitter, features.door_access),
         DoorSaleOperations(
@@ -394,6 +396,7 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
             base.stores.restores,
             base.stores.suspensions,
             base.notification.notification_settings,
+            features.door_access.replace_link,
         ),
         AuditLogOperations(base.audit_log),
         ApiKeyOperations(base.ports.access, base.ports.clock, base.creators),
@@ -457,7 +460,7 @@ def _notification(base: Foundation, features: Features) -> list[object]:
             base.registration_rows,
         ),
         FactFeedOperations(base.ports.log, base.ports.queries, base.settings, base.stores.restores),
-        SuppressionOperations(base.ports.clock, notification, hashes),
+        SuppressionOperations(base.ports.clock, notification, hashes, base.stores.lifted_suppressions),
         features.mails.bounces,
     ]
 

@@ -27,6 +27,7 @@ from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.features.messaging.combined_mails import CombinedMails
 from veltrix.features.messaging.deliverability import DeliverabilityChecker
 from veltrix.features.messaging.direct_mails import DirectMailer
+from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
 from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.messaging.message_barriers import MessageBarrierStore
@@ -163,6 +164,7 @@ class Stores:
         self.bank_records = bank_records(ports.documents, ports.queries, ports.vault, signer, ports.entropy)
         self.changes = RecordChangeLog(ports, signer)
         self.restores = RestoreStore(ports.documents)
+        self.lifted_suppressions = LiftedSuppressions(ports.documents, signer, ports.entropy)
         self.suspensions = Suspensions(ports.documents)
         self.statement_times = StatementTimeStore(ports.documents, signer, ports.entropy)
         self.unconfirmed_refunds = UnconfirmedRefunds(

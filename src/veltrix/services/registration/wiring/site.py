@@ -385,6 +385,7 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
             actions,
             resending,
             features.mails.news_consents,
+            base.stores.lifted_suppressions,
         ),
         resending,
     ]
