@@ -439,7 +439,7 @@ async def test_the_door_tells_the_ticket_of_a_lost_order_from_a_cancelled_one():
             number = (await site.api("GET", path))["registration"]["seats"][0]["number"]
             if is_cancelled:
                 await site.api("POST", f"{path}/cancel", {})
-            return running.platform.signer.ticket(site.event, number, 1)
+            return running.platform.signer.ticket_code(site.event, number, 1)
 
         before = await ticket(is_cancelled=True)
         await running.back_up()
