@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
@@ -24,6 +25,7 @@ from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
     from veltrix.config import Config
+    from veltrix.ops.activity import Activity
     from veltrix.ports.access import Access, ApiKey
 
 T = TypeVar("T")
@@ -147,9 +149,7 @@ def revoke(
 def _print_what_remains(config: Config, key: ApiKey) -> None:
     import asyncio
 
-    from veltrix.ops.activity import read_activity
-
-    if activities := asyncio.run(read_activity(config, key)):
+    if activities := asyncio.run(_read_activity(config, key)):
         print_line("Its changes remain, including the keys, members, links and endpoints that it created:")
         for activity in activities:
             print_line(f"  {activity}")
@@ -157,6 +157,24 @@ def _print_what_remains(config: Config, key: ApiKey) -> None:
         print_line(
             "If it was stolen, also revoke the helpers' links on Team in the console: it could read them."
         )
+
+
+async def _read_activity(config: Config, key: ApiKey) -> list[Activity]:
+    """Return what a key has changed, as far as the audit log can be read."""
+    from veltrix.adapters.system import SystemEntropy
+    from veltrix.formats.encoding.encryption import DecryptionError
+    from veltrix.foundation.records.audit_log import KIND, AuditLogRecord
+    from veltrix.foundation.records.store import RecordStore
+    from veltrix.ops.activity import summarize_activity
+    from veltrix.ops.stores import documents, links_signer
+    from veltrix.ports.errors import PortError
+
+    with suppress(PortError, DecryptionError):
+        async with documents(config) as store:
+            log = RecordStore(store, links_signer(config), SystemEntropy(), KIND, AuditLogRecord)
+            entries = [entry async for entry in log.scan(key.organizer) if entry.value.by == key.id]
+            return summarize_activity(entries)
+    return []
 
 
 def _key_json(key: ApiKey) -> dict[str, Any]:

@@ -3,20 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from veltrix.adapters.system import SystemEntropy
-from veltrix.config import Config
-from veltrix.formats.encoding.encryption import DecryptionError
-from veltrix.foundation.records.audit_log import KIND, AuditLogRecord
-from veltrix.foundation.records.store import Record, RecordStore
+from veltrix.foundation.records.audit_log import AuditLogRecord
+from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import printable
-from veltrix.ops.stores import documents, links_signer
-from veltrix.ports.access import ApiKey
-from veltrix.ports.errors import PortError
 
 _TARGETS_SHOWN: Final = 3
 
@@ -53,13 +46,3 @@ def summarize_activity(entries: Iterable[Record[AuditLogRecord]]) -> list[Activi
         if entry.target and len(activity.targets) < _TARGETS_SHOWN:
             activity.targets.append(printable(entry.target))
     return list(activities.values())
-
-
-async def read_activity(config: Config, key: ApiKey) -> list[Activity]:
-    """Return what a key has changed, as far as the audit log can be read."""
-    with suppress(PortError, DecryptionError):
-        async with documents(config) as store:
-            log = RecordStore(store, links_signer(config), SystemEntropy(), KIND, AuditLogRecord)
-            entries = [entry async for entry in log.scan(key.organizer) if entry.value.by == key.id]
-            return summarize_activity(entries)
-    return []

@@ -124,7 +124,7 @@ class DoorPages(PageGroup):
             if scan_result(problem) == "lost":
                 words = visitor.text["doors"]["refused"]["lost"]
                 faults = {"ticket": f"{words['title']}. {words['text']}"}
-                return _render(visitor, "check_ticket.html", event, seat=None, fields=fields, faults=faults)
+                return _render(visitor, "check_ticket.html", event, ticket=None, fields=fields, faults=faults)
             # Every refusal that means a cancelled ticket gets the same message.
             shown_problem = (
                 Problem(Refusal.UNKNOWN_TICKET) if scan_result(problem) == "cancelled" else problem
