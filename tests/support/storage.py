@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from random import Random
 from typing import Any
 from unittest.mock import patch
@@ -20,7 +21,6 @@ from veltrix.adapters.sqlite.schema import event_of, event_row
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.state import PartitionState
-from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_fact, encode_fact
 from veltrix.ports.ledger import Changes
 from veltrix.services.processing import processor

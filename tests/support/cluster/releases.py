@@ -51,10 +51,11 @@ def release_environment(commit, directory):
 
 
 def copy_support_for_flat_layout(directory):
-    """Copy tests/support into `directory`, with the module names of releases up to 1.1.0."""
+    """Copy tests/support into `directory`, with the Python names of releases up to 1.1.0."""
     copy = shutil.copytree(SUPPORT, directory / "tests/support", ignore=shutil.ignore_patterns("__pycache__"))
     for path in copy.rglob("*.py"):
         source = path.read_text("utf-8").replace("veltrix.services.registration", "veltrix.server")
         source = re.sub(r"\bveltrix\.(services|pages|features|foundation|formats)\b", "veltrix", source)
         source = re.sub(rf"veltrix[\w.]+\.({_FORMER_LIMITS})\b", r"veltrix.domain.limits.\1", source)
+        source = source.replace("command.payload", "command.box")
         path.write_text(source, "utf-8")

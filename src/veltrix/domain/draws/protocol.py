@@ -92,8 +92,8 @@ def short_entry(entry: str) -> str:
     return f"{letters[:4]}-{letters[4:]}"
 
 
-def seats_line(name: str, seats: Sequence[int]) -> str:
-    return f"{name} {','.join(map(str, seats))}"
+def seats_line(name: str, counts: Sequence[int]) -> str:
+    return f"{name} {','.join(map(str, counts))}"
 
 
 def removals_line(removals: Mapping[str, int]) -> str:

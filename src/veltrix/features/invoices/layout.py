@@ -311,7 +311,7 @@ class _InvoiceLayout:
         note.
         """
         if self._invoice.is_test_mode:
-            return str(self._words["practice_note"])
+            return str(self._words["test_mode_note"])
         if not self._invoice.cancels:
             return ""
         meaning = "no_receipt" if self._content.receipt else "nothing_to_pay"

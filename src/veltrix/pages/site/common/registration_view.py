@@ -644,7 +644,9 @@ class RegistrationViewBuilder:
             title=self._title(ticket),
             price="" if registration.visit or ticket.part_of else self._price(ticket),
             active=ticket.active,
-            state="" if ticket.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
+            state=""
+            if ticket.active
+            else self._text["ticket_passed_on" if transferred else "ticket_cancelled"],
             attendee=name,
             email=email,
             checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),
@@ -719,7 +721,7 @@ class RegistrationViewBuilder:
             state = text["addon_held"].format(deadline=deadline)
         elif not addon_ticket.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}
-            state = text[reasons.get(status, "seat_cancelled")]
+            state = text[reasons.get(status, "ticket_cancelled")]
         return AddOnView(
             number=addon_ticket.number,
             title=self._title(addon_ticket),

@@ -210,7 +210,7 @@ class TicketTypeViewBuilder:
         if hall is None or (pool := hall.pool_of(ticket_type)) is None:
             return ""
         if pool == WHEELCHAIR_POOL:
-            return self._text["companion_spot"] if hall.includes_companions else ""
+            return self._text["companion_seat"] if hall.includes_companions else ""
         return area_label(hall, pool, self._language)
 
     def _days_text(self, ticket_type: TicketType) -> str:

@@ -152,7 +152,7 @@ def offered_page(
         closed_reason = texts(language, "pages")["invitation"]["only"]
         page_view = page_view._replace(closed=closed_reason, full=False, opens="", opens_in_ms=0)
     if context.date_shortage == NO_DATES_LEFT:
-        page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
+        page_view = page_view._replace(closed=texts(language, "pages")["pass_no_more"])
     if context.payment_warning == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
         page_view = page_view._replace(ways_to_pay=options)

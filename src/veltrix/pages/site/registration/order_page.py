@@ -237,7 +237,7 @@ class OrderPageBuilder:
         first = next((other for other in self._active_tickets if not other.is_donation), None)
         is_buyers_ticket = ticket.is_donation or ticket is first
         name = ticket.attendee or (self._view.name if is_buyers_ticket else "")
-        return name or str(self._text["seat"].format(number=ticket.place))
+        return name or str(self._text["numbered_ticket"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
         """Return the cards for the tickets that have a code to scan (`TicketView.ticket`)."""
@@ -256,7 +256,7 @@ class OrderPageBuilder:
                 caption += " · " + self._text["admits_several"].format(count=len(members))
             elif len(tickets) > 1:
                 has_gaps = tickets[-1].place > len(tickets)  # avoids "Ticket 3 of 2" after a cancellation
-                label = self._text["seat" if has_gaps else "ticket_of"]
+                label = self._text["numbered_ticket" if has_gaps else "ticket_of"]
                 caption += " · " + label.format(number=ticket.place, count=len(tickets))
             if card_number == 2:
                 cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page

@@ -8,7 +8,7 @@ from veltrix.domain.seats.hall import hall_of
 
 
 def seat_warnings(order: Registration, spec: EventSpec) -> list[str]:
-    """Return the warnings that apply, as text keys in `pages/spots`: a chosen seat was replaced, or the
+    """Return the warnings that apply, as text keys in `pages/seats`: a chosen seat was replaced, or the
     seats are not adjacent.
     """
     hall = hall_of(spec)

@@ -135,7 +135,11 @@ def order_schedule(
             and event.status is EventStatus.OPEN
             and _has_time_for_addon(spec, order, items_by_number[ticket.number], fmt)
         )
-        name = (ticket.attendee or text["seat"].format(number=ticket.place)) if len(tickets) > 1 else ""
+        name = (
+            (ticket.attendee or text["numbered_ticket"].format(number=ticket.place))
+            if len(tickets) > 1
+            else ""
+        )
         if not name:  # the order's only ticket has its entry time and its add-ons in one list
             lines = schedules.pop().lines + lines
         schedules.append(TicketSchedule(name, lines, f"add={ticket.number}" if may_add else ""))

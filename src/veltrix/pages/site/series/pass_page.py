@@ -181,11 +181,11 @@ class PassSections:
             # has returned, it is still listed in the pass's `uses`.
             is_restored = event.status is EventStatus.CANCELLED or not consumes_visit(registration)
             if is_restored and all(use.id != visit.id for use in pass_state(visit_pass).uses):
-                note = words["card_visit_again"]
+                note = words["pass_visit_again"]
             elif is_restored and not event.spec.has_ended(self._clock.now_ms()):
-                note = words["card_visit_back"]
+                note = words["pass_visit_back"]
             elif visit.spent:
-                note = words["card_visit_spent"]
+                note = words["pass_visit_spent"]
         return PassLinkView(self._signer.link(visit_pass.id, visit_pass.holder), note)
 
     async def pass_section(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:

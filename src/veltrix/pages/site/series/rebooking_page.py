@@ -126,11 +126,11 @@ class RebookingSections:
         ):
             return ""
         if not uses_pass:
-            return str(words["date_practice"])
+            return str(words["date_test_mode"])
         if not await self._bookings.holds_pass(registration):
             return str(words["date_not"])
         is_cancelled = access.cached_event.event.status is EventStatus.CANCELLED
-        return str(words["date_on_card" if is_cancelled else "date_by_card"])
+        return str(words["date_on_pass" if is_cancelled else "date_by_pass"])
 
     async def _replacement(self, request: HttpRequest, access: RegistrationAccess) -> tuple[str, str] | None:
         """The start time and link of the registration that replaced this one."""

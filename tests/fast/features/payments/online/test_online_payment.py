@@ -450,7 +450,7 @@ async def test_test_mode_ticket_is_labelled_on_its_page_and_pdf():
         _, link, _ = await buy_in_test_mode(platform, event)
         for language, label in (("en", "Test ticket"), ("de", "Testticket"), ("fr", "Billet de test")):
             page = (await platform.public.get(f"/r/{link}?lang={language}")).text
-            assert label in page and texts(language, "pages")["practice_ticket_note"] in page
+            assert label in page and texts(language, "pages")["test_mode_ticket_note"] in page
             assert "essai:" not in page
             (printed,) = pages_of(await platform.public.get(f"/r/{link}/tickets.pdf?lang={language}"))
             assert label in text_of(printed)
