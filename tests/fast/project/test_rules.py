@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 
 import pytest
 
-from tests.support.project import rules
+from tests.support.project import names, rules
 
 
 def source_path(path: str) -> PurePosixPath:
@@ -171,3 +171,43 @@ def test_registry_hosts_are_found():
         "2: names a package registry"
     ]
     assert list(rules.registry_findings("https://docs.python.org/3/")) == []
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "ticket.spot",
+        "class SpotChoice: ...",
+        "def end_practice(): ...",
+        "for category in types: ...",
+        "CATEGORIES_MAX = 50",
+        "def cancel(seat: int | None): ...",
+        "seats: tuple[Ticket, ...]",
+        "card: PassTerms | None",
+        "box: EncryptedPayload",
+        "ticket: str",
+    ],
+)
+def test_a_stored_name_in_place_of_a_term_is_reported(source):
+    assert len(list(names.python_findings(source))) == 1
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        'seat: str = field(name="spot")',
+        'open_event(categories=[{"key": "std"}])',
+        "seats: int",
+        "card: EventCard",
+        "box_office.open()",
+        "suppression.category",
+        "hotspot = 1",
+    ],
+)
+def test_strings_keywords_and_other_meanings_are_accepted(source):
+    assert not list(names.python_findings(source))
+
+
+def test_templates_may_have_stored_names_only_in_strings_and_the_keys_of_texts():
+    source = '<a href="/spots">{{ t.spots.change }}</a>{{ field("category") }}\n{{ ticket.spot }}'
+    assert list(names.template_findings(source)) == ["2: ticket.spot needs the term seat"]

@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from tests.support.paths import RELEASED, ROOT
-from tests.support.project import rules
+from tests.support.project import names, rules
 from veltrix.foundation.web.public_path import URL_ATTRIBUTES
 
 SRC = ROOT / "src"
@@ -32,6 +32,8 @@ LATE_BINDING = {
     "src/veltrix/foundation/web/requests.py": "`HttpRequest.recheck_access` comes from authenticating a "
     "request, like its `key`",
 }
+# Files whose functions are named after public codes, which need not be the glossary's terms.
+NAMED_AFTER_CODES = ("tests/fast/foundation/web/test_problems.py", "tests/support/tasks/causes.py")
 
 
 def python_files(*folders: str) -> list[Path]:
@@ -75,6 +77,8 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
     if not path.is_relative_to(ROOT / "tests"):
         yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
     yield "exemptions", rules.exemption_findings(source)
+    if below_root(path) not in NAMED_AFTER_CODES:
+        yield "old names", names.python_findings(source)
 
 
 @pytest.fixture(scope="module")
@@ -83,7 +87,9 @@ def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
 
     Checking 1,300 files takes ten seconds, so a file's findings are cached until it or the rules change.
     """
-    checker_source = b"".join(Path(module).read_bytes() for module in (__file__, rules.__file__))
+    checker_source = b"".join(
+        Path(module).read_bytes() for module in (__file__, rules.__file__, names.__file__)
+    )
     checker_hash = blake2b(checker_source)
     old_cache = pytestconfig.cache.get("veltrix/project", {})
     new_cache = {}
@@ -195,6 +201,19 @@ def test_every_test_name_has_at_least_three_words(findings_by_rule):
 def test_every_exemption_says_why(findings_by_rule):
     """Each lint or type exemption has its reason in the same comment."""
     fail_on_findings(findings_by_rule["exemptions"])
+
+
+def test_names_use_the_terms_of_the_glossary(findings_by_rule):
+    """A field keeps its stored or public name with `field(name=...)`, and a class with `published_as`."""
+    templates = (*SRC.rglob("templates/*.html"), *SRC.rglob("*.j2"))
+    fail_on_findings(
+        findings_by_rule["old names"]
+        + [
+            f"{below_root(path)}:{finding}"
+            for path in templates
+            for finding in names.template_findings(path.read_text(encoding="utf-8"))
+        ]
+    )
 
 
 def test_pages_work_under_a_path_prefix():

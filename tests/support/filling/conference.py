@@ -80,7 +80,7 @@ def _euros(minor: int) -> dict[str, Any]:
 
 
 SALE_OPENS_AT, SALE_CLOSES_AT = "2026-01-01T00:00:00Z", "2031-06-09T00:00:00Z"
-CATEGORIES: list[dict[str, Any]] = [
+TICKET_TYPES: list[dict[str, Any]] = [
     {
         "key": "early",
         "title": "Early bird",
@@ -174,7 +174,7 @@ CONFERENCE: dict[str, Any] = {
         {"key": "rust", "capacity": 2},
         {"key": "dinner", "capacity": 30},
     ],
-    "categories": CATEGORIES,
+    "categories": TICKET_TYPES,
     "windows": [{"opens_at": SALE_OPENS_AT, "closes_at": SALE_CLOSES_AT}],
     "seats_per_registration": 6,
     "seats_per_person": 12,

@@ -87,7 +87,7 @@ async def test_the_console_names_workshops_and_merges_price_steps():
 
 
 @pytest.mark.parametrize("field", ["places", "unpaid", "returned", "amount_minor", "tax_minor"])
-async def test_the_products_of_a_report_add_up_to_its_categories(field):
+async def test_the_products_of_a_report_add_up_to_its_ticket_types(field):
     taxed = [ticket_type | {"tax_percent": 25} for ticket_type in SUMMIT["categories"]]
     async with running_platform() as platform:
         event = await platform.open_event(**SUMMIT | {"categories": taxed})

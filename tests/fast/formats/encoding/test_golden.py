@@ -50,16 +50,16 @@ class Spec(msgspec.Struct):
 
     slug: str
     venue: AddedLater[str | None] = None
-    seats: AddedLater[int] = 1
+    size: AddedLater[int] = 1
 
 
 @pytest.mark.parametrize(
     ("spec", "encoded"),
     [
         (Spec("a"), b'{"slug":"a"}'),
-        (Spec("a", seats=10), b'{"slug":"a","seats":10}'),
+        (Spec("a", size=10), b'{"slug":"a","size":10}'),
         (Spec("a", "b"), b'{"slug":"a","venue":"b"}'),
-        (Spec(',"seats":1', "b", 2), b'{"slug":",\\"seats\\":1","venue":"b","seats":2}'),
+        (Spec(',"size":1', "b", 2), b'{"slug":",\\"size\\":1","venue":"b","size":2}'),
     ],
 )
 def test_a_later_field_is_left_out_while_it_has_its_default(spec: Spec, encoded: bytes):
@@ -73,13 +73,13 @@ class Tour:
 
     stops: tuple[Spec, ...]
     venue: str | None = None
-    seats: int = 1
+    size: int = 1
 
 
 def test_a_field_with_the_same_name_in_another_type_is_written():
     """Defaults are left out by type, not by the name of the field."""
     encoded = msgspec.json.encode(without_added_defaults(Tour((Spec("a"),))))
-    assert encoded == b'{"stops":[{"slug":"a"}],"venue":null,"seats":1}'
+    assert encoded == b'{"stops":[{"slug":"a"}],"venue":null,"size":1}'
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -130,8 +130,8 @@ async def test_checkout_keeps_input_across_reloads_language_changes_and_going_ba
         simple_event = await platform.open_event(pools=pools, payment={"at_door": True})
         with browser(tmp_path) as tab:
 
-            async def add_ticket(ticket: str) -> None:
-                await tab.run(f"document.querySelector('[data-key={ticket}] [data-step=\"1\"]').click()")
+            async def add_ticket(type_key: str) -> None:
+                await tab.run(f"document.querySelector('[data-key={type_key}] [data-step=\"1\"]').click()")
 
             await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/{event}")

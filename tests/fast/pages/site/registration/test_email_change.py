@@ -55,9 +55,9 @@ async def register_with_email(platform: Platform, event: str, email: str, name: 
     return str(created.json()["link"])
 
 
-async def admitted(platform: Platform, event: str, ticket: str) -> bool:
+async def admitted(platform: Platform, event: str, ticket_code: str) -> bool:
     """Return whether a scan of this code checks somebody in."""
-    scan = {"ticket": ticket, "scan_id": new_idempotency_key()}
+    scan = {"ticket": ticket_code, "scan_id": new_idempotency_key()}
     response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
     assert response.is_success or "ticket_replaced" in response.text, response.text
     return response.is_success

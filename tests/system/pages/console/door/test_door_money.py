@@ -280,7 +280,7 @@ async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
         await check_page(tab)
 
 
-async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(tab):
+async def test_scans_and_payments_in_test_mode_are_not_recorded_even_after_reload(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         future_lists = [{"key": "day", "opens_at": "2031-05-01T08:00:00Z"}]
         event = await platform.open_event(
