@@ -45,7 +45,7 @@ class FactKind(StrEnum):
     REGISTRATION_CANCELLED = "registration.cancelled"
     """A registration was cancelled as a whole."""
     REGISTRATION_TICKET_CANCELLED = "registration.seat_cancelled"
-    """One seat was cancelled."""
+    """One ticket was cancelled."""
     REGISTRATION_EXPIRED = "registration.expired"
     """A hold expired."""
     REGISTRATION_RELEASED = "registration.released"
@@ -55,7 +55,7 @@ class FactKind(StrEnum):
     REGISTRATION_MOVED = "registration.moved"
     """One ticket changed its type, or tickets got other seats (reason `spots_changed`)."""
     REGISTRATION_TRANSFERRED = "registration.transferred"
-    """A registration or one seat was transferred to another person."""
+    """A registration or one ticket was transferred to another person."""
     REGISTRATION_CHANGED = "registration.changed"
     """Names, answers or money changed. With the reason `refund_progress`, a refund began or ended without
     being sent. With `account_settled`, VAT was corrected, or the unpaid charges for a cancelled event were
@@ -77,7 +77,7 @@ class FactKind(StrEnum):
     REGISTRATION_PAYMENT_RECORDED = "registration.payment_recorded"
     """A payment or refund was recorded; the status is unchanged."""
     ADDON_CHOSEN = "registration.addon_chosen"
-    """An add-on was added to a ticket; see its seat."""
+    """An add-on was added to a ticket; see its number."""
     ADDON_PROMOTED = "registration.addon_promoted"
     """An add-on got its seat from the waitlist."""
     ADDON_EXPIRED = "registration.addon_expired"

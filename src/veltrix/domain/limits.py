@@ -241,8 +241,8 @@ UNPAID_MAILBOX_TICKETS: Final = 10
 UNPAID_CLASS_TICKETS: Final = 40  # the console's default where nobody can pay before the event
 SUSPICIOUS_ORDERS: Final = 3  # the fewest unpaid orders that make a mailbox or network suspicious
 SUSPICIOUS_PERCENT: Final = 20  # the share of all seats that those orders must hold
-SUSPICIOUS_MAILBOX_TICKETS: Final = 8  # for a mailbox, this many seats also suffice
-SUSPICIOUS_TICKETS_MIN: Final = 5  # fewer seats are never suspicious
+SUSPICIOUS_MAILBOX_TICKETS: Final = 8  # for a mailbox, this many tickets also suffice
+SUSPICIOUS_TICKETS_MIN: Final = 5  # fewer tickets are never suspicious
 TURNED_AWAY_SHOWN_MS: Final = 3 * 24 * 3600 * 1000
 
 # -- prices, payments and refunds ----------------------------------------------------------------
@@ -669,7 +669,7 @@ PROVIDER_FAILING_S: Final = 120.0  # how long a provider counts as failing after
 PLAN_PEOPLE_MAX: Final = 10_000_000
 PLAN_EVENTS_MAX: Final = 10_000
 PLAN_CORES_MAX: Final = 10_000
-PLAN_COUNT_MAX: Final = 1_000  # questions, and seats of an order
+PLAN_COUNT_MAX: Final = 1_000  # questions, and tickets of an order
 PLAN_DURATION_MAX_S: Final = 86_400
 PLAN_SLOW_S: Final = 300  # the longest acceptable wait, up to ticket and mail
 PLAN_PATIENCE_S: Final = 900  # a buyer who waits longer counts as served too late

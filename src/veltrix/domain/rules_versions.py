@@ -100,7 +100,7 @@ class Since:
     TABLES: Final = 13  # seating plans can have tables
     CODES_SKIP_GROUPS: Final = 14
     TICKET_TYPE_LISTS: Final = 14  # messages and bulk actions can select several ticket types
-    REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred seat of a group ticket stays transferred
+    REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred ticket of a group ticket stays transferred
     COMPARED_DATA: Final = 14  # a change of personal data says whether the person would notice it
     NOTE_CHANGES: Final = 14
     STORED_VAT: Final = 15  # no process loses an event's VAT history

@@ -1,7 +1,7 @@
 """Helpers for group tickets, which admit several people for one price.
 
-Commands, quotes and forms list one seat per person, so that capacities and limits count people. A group's
-first seat carries the price and the access code. `ticket_types` is the ticket type key of each seat.
+Commands, quotes and forms list one item per person, so that capacities and limits count people. A group's
+first item carries the price and the access code. `ticket_types` is the ticket type key of each item.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from veltrix.domain.events.event import EventSpec
 
 
 def item_count(spec: EventSpec, key: str) -> int:
-    """Return how many seats one ticket of this type takes, or 1 for an unknown type."""
+    """Return how many items one ticket of this type adds to an order, or 1 for an unknown type."""
     ticket_type = spec.ticket_type(key)
     return ticket_type.item_count if ticket_type else 1
 
 
 def group_start_indexes(spec: EventSpec, ticket_types: Iterable[str]) -> list[int]:
-    """For each seat, the index of the first seat of its group. A single ticket has its own index."""
+    """For each item, the index of the first item of its group. A single ticket has its own index."""
     start_indexes = []
     open_groups = dict[str, list[int]]()
     for index, key in enumerate(ticket_types):
@@ -32,7 +32,7 @@ def group_start_indexes(spec: EventSpec, ticket_types: Iterable[str]) -> list[in
 
 
 def missing_members(spec: EventSpec, ticket_types: Iterable[str]) -> list[str]:
-    """The ticket types of the seats that would complete all groups."""
+    """The ticket types of the items that would complete all groups."""
     return [
         key for key, count in Counter(ticket_types).items() for _ in range(-count % item_count(spec, key))
     ]

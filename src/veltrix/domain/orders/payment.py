@@ -26,7 +26,7 @@ class Arrangement(StrEnum):
     """A payment arrangement by the organizer, which overrides the event's payment terms. Such seats are never
     held.
 
-    Complimentary seats and seats paid elsewhere appear in no charge, invoice or refund.
+    Complimentary tickets and tickets paid elsewhere appear in no charge, invoice or refund.
     """
 
     FREE = "free"

@@ -14,8 +14,9 @@ from veltrix.domain.values import replace
 
 
 def with_fee(found: Registration, fee_minor: int, *, decides: bool) -> tuple[Ticket, ...]:
-    """The seats after a date is cancelled that bears this part of the fee. If it `decides`, the fee is kept
-    as far as it is paid. Otherwise the organizer can keep it. The rest of the price is promised."""
+    """The tickets after a date is cancelled that bears this part of the fee. If it `decides`, the fee is kept
+    as far as it is paid. Otherwise the organizer can keep it. The rest of the price is promised.
+    """
     paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
     left_minor, places, tickets = max(0, paid_minor - methods.kept_minor(found)), _places(found), []
     for ticket in found.items:
@@ -31,8 +32,9 @@ def with_fee(found: Registration, fee_minor: int, *, decides: bool) -> tuple[Tic
 
 
 def with_fee_open(found: Registration) -> tuple[Ticket, ...]:
-    """The seats after more money came for a cancelled date: the organizer decides anew about those whose fee
-    was not paid."""
+    """The tickets after more money came for a cancelled date: the organizer decides anew about those whose
+    fee was not paid.
+    """
     return tuple(
         replace(ticket, kept_minor=UNSET) if (ticket.kept_minor or 0) < _fee_of(ticket) else ticket
         for ticket in found.items
@@ -40,7 +42,7 @@ def with_fee_open(found: Registration) -> tuple[Ticket, ...]:
 
 
 def _fee_of(ticket: Ticket) -> int:
-    """The most that can be kept of a cancelled seat, as far as the seat knows."""
+    """The most that can be kept of a cancelled ticket, as far as the ticket knows."""
     return (
         (ticket.kept_minor or 0)
         if ticket.promised_minor is UNSET
@@ -49,7 +51,7 @@ def _fee_of(ticket: Ticket) -> int:
 
 
 def _places(found: Registration) -> list[Ticket]:
-    """The seats that cost something and are somebody's for sure."""
+    """The tickets that cost something and are somebody's for sure."""
     if found.status is not RegistrationStatus.CONFIRMED:
         return []
     return [

@@ -72,12 +72,13 @@ def was_shared(found: Registration) -> bool:
 
 
 def passed_tickets(found: Registration) -> list[int]:
-    """The seats that were passed on, and whose lines are corrected by the registrations that they became."""
+    """The tickets that were passed on, and whose lines are corrected by the registrations that they became.
+    """
     return [ticket.number for ticket in found.items if ticket.passed_on is True]
 
 
 def without_tickets(lines: Iterable[InvoiceLine], ticket_numbers: Collection[int]) -> tuple[InvoiceLine, ...]:
-    """The lines of all other seats."""
+    """The lines of all other tickets."""
     rest = (
         replace(
             line,
@@ -126,7 +127,7 @@ def invoice_lines(
 
 
 def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Ticket, int]]:
-    """The seats that cost something or are free, each with what is charged for it.
+    """The tickets that cost something or are free, each with what is charged for it.
 
     Of places that were given back, that is what is kept. While nobody has decided that, see `_undecided`.
     """
@@ -178,7 +179,7 @@ def _undecided(
 
 
 def _parts(spec: EventSpec, ticket: Ticket, price_minor: int, language: str) -> list[InvoiceLine]:
-    """A seat's lines: one, or one for each part with a tax rate of its own. They add up to its price."""
+    """A ticket's lines: one, or one for each part with a tax rate of its own. They add up to its price."""
     ticket_type = spec.ticket_type(ticket.ticket_type)
     if ticket_type is None:
         return [InvoiceLine(ticket.ticket_type, ticket.ticket_type, (ticket.number,), price_minor)]
@@ -221,7 +222,7 @@ def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
 
 
 def says_the_same(lines: Iterable[InvoiceLine], others: Iterable[InvoiceLine]) -> bool:
-    """Whether the same is charged for the same seats."""
+    """Whether the same is charged for the same tickets."""
     return _by_ticket(lines) == _by_ticket(others)
 
 

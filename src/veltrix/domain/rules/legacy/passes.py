@@ -95,8 +95,9 @@ def may_withdraw(spec: EventSpec, found: Registration, now_ms: int) -> bool:
 
 
 def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Ticket, ...]:
-    """The seats after a withdrawal: the organizer keeps the part of the price for visits that were used, as
-    far as it was paid."""
+    """The tickets after a withdrawal: the organizer keeps the part of the price for visits that were used, as
+    far as it was paid.
+    """
     used, all_visits = len(state_of(found).uses), visits_of(spec, found)
     left_minor = 0 if found.payment is UNSET else found.payment.paid_minor
     tickets = list(found.items)

@@ -1,6 +1,6 @@
-"""Which payment paid for which seat, so that money goes back to whoever paid for what is given back.
+"""Which payment paid for which ticket, so that money goes back to whoever paid for what is given back.
 
-Each payment keeps its part of what its seats still cost, and the rest of it goes back. So a payment's share
+Each payment keeps its part of what its tickets still cost, and the rest of it goes back. So a payment's share
 does not change when another one is refunded, and they can be refunded side by side.
 """
 
@@ -17,7 +17,7 @@ from veltrix.domain.rules.legacy.refunds import part_minor
 from veltrix.domain.values import replace
 
 PAYERS_KNOWN: Final = 10
-"""The rules version from which on seats know what paid for them."""
+"""The rules version from which on tickets know what paid for them."""
 
 
 class _Purse:
@@ -62,7 +62,7 @@ def first_of(money: Iterable[Money], amount_minor: int) -> tuple[Money, ...]:
 
 
 def paid_for(ticket: Ticket) -> tuple[Money, ...]:
-    """What paid for a seat's present price. If it became cheaper, the last payment is not needed."""
+    """What paid for a ticket's present price. If it became cheaper, the last payment is not needed."""
     return first_of(ticket.paid_by or (), ticket.price_minor)
 
 
@@ -78,7 +78,7 @@ def without_parts(payment: Payment, parts: Iterable[Money]) -> tuple[Payment, li
 
 
 def with_payer(found: Registration, arrived: Money) -> tuple[Ticket, ...]:
-    """The seats once this money has arrived for them. It pays for what was not paid, held add-ons last."""
+    """The tickets once this money has arrived for them. It pays for what was not paid, held add-ons last."""
     before = found.payment if found.payment is not UNSET else None
     tickets = list(found.items)
     places = [at for at, ticket in enumerate(tickets) if ticket.has_place and ticket.kept_minor is UNSET]
@@ -108,7 +108,7 @@ def with_payer(found: Registration, arrived: Money) -> tuple[Ticket, ...]:
 
 
 def _kept_of(ticket: Ticket, cost_minor: int) -> Iterator[Money]:
-    """What each payment for a seat bears of what it still costs: all lose the same percentage."""
+    """What each payment for a ticket bears of what it still costs: all lose the same percentage."""
     paid_minor = kept_minor = 0
     lost_minor = max(0, ticket.price_minor - cost_minor)
     for each in paid_for(ticket):
@@ -119,8 +119,9 @@ def _kept_of(ticket: Ticket, cost_minor: int) -> Iterator[Money]:
 
 
 def follows_tickets(found: Registration) -> bool:
-    """Whether money goes back to what paid for each seat. Somebody who paid everything themselves, and not
-    all of it online, gets their online payments back first: that needs no organizer."""
+    """Whether money goes back to what paid for each ticket. Somebody who paid everything themselves, and not
+    all of it online, gets their online payments back first: that needs no organizer.
+    """
     money = () if found.payment is UNSET else found.payment.money or ()
     only_online = all(each.source is MoneySource.PROVIDER for each in money)
     several_payers = len({bool(each.of_giver) for each in money}) > 1
@@ -128,10 +129,10 @@ def follows_tickets(found: Registration) -> bool:
 
 
 def shares(found: Registration, costs: Sequence[int]) -> tuple[Money, ...]:
-    """What goes back of each payment if the seats cost so much, in minor units.
+    """What goes back of each payment if the tickets cost so much, in minor units.
 
-    Where it is not known what paid for a seat, online payments go back first, and of those the newest. For a
-    ticket that is given back, those of whoever passed it on come before it.
+    Where it is not known what paid for a ticket, online payments go back first, and of those the newest. For
+    a ticket that is given back, those of whoever passed it on come before it.
     """
     payment = found.payment
     if payment is UNSET or payment.paid_minor <= sum(costs):

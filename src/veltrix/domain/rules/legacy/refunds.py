@@ -88,8 +88,9 @@ def may_return(spec: EventSpec, found: Registration, now_ms: int) -> bool:
 def set_kept(
     spec: EventSpec, before: Registration, after: Registration, numbers: Set[int], now_ms: int
 ) -> None:
-    """Decide what the organizer keeps of the seats with these numbers, which are given back, unless the
-    organizer is to decide it later. Nothing more is owed for them."""
+    """Decide what the organizer keeps of the tickets with these numbers, which are given back, unless the
+    organizer is to decide it later. Nothing more is owed for them.
+    """
     percent = percent_back(spec, before, now_ms)
     if percent is None or after.payment is UNSET:
         return
@@ -111,8 +112,9 @@ def set_kept(
 def set_promised(
     spec: EventSpec, before: Registration, after: Registration, numbers: Set[int], now_ms: int
 ) -> None:
-    """Let go back what somebody would get for giving back the seats with these numbers, which the organizer
-    cancels. The organizer decides about the rest, and about tickets that were used."""
+    """Let go back what somebody would get for giving back the tickets with these numbers, which the organizer
+    cancels. The organizer decides about the rest, and about tickets that were used.
+    """
     percent = percent_back(spec, before, now_ms)
     if not percent or before.payment is UNSET or not before.payment.paid_minor:
         return
@@ -130,9 +132,10 @@ def set_promised(
 
 
 def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Ticket, ...]:
-    """The seats after the organizer has decided that everything goes back for places that it does not have;
+    """The tickets after the organizer has decided that everything goes back for places that it does not have;
     for all of them if the event is `cancelled`. What was decided before stays. Before rules version 8, nobody
-    decided about `late` money, which came after the time to pay."""
+    decided about `late` money, which came after the time to pay.
+    """
     everything = cancelled or _is_gone(found, late=late)
     return tuple(
         replace(ticket, kept_minor=0)
@@ -153,9 +156,10 @@ def _is_gone(found: Registration, *, late: bool) -> bool:
 def with_rest_kept(
     found: Registration, promised: int | None = None, *, late: bool = True
 ) -> tuple[Ticket, ...]:
-    """The seats after the organizer has decided to keep what is left of places that were lost or given back,
-    the last ones first. What was decided before stays. So much of the price was `promised`, and goes back,
-    unless a seat has its own promise; with None, no promise counts. `late`: as before."""
+    """The tickets after the organizer has decided to keep what is left of places that were lost or given
+    back, the last ones first. What was decided before stays. So much of the price was `promised`, and goes
+    back, unless a ticket has its own promise; with None, no promise counts. `late`: as before.
+    """
     tickets = list(found.items)
     paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
     left_minor = max(0, paid_minor - methods.total_minor(found))
@@ -187,7 +191,7 @@ def promised_for_gone(spec: EventSpec, found: Registration) -> int:
 
 
 def with_less_to_pay(found: Registration, percent: int) -> tuple[Ticket, ...]:
-    """The seats after such a part of the price of confirmed places was taken off. They stay valid."""
+    """The tickets after such a part of the price of confirmed places was taken off. They stay valid."""
     if found.status is not RegistrationStatus.CONFIRMED:
         return found.items
     return tuple(

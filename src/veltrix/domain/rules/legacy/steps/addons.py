@@ -106,7 +106,7 @@ def addon_tickets(registration: Registration, ticket: int) -> list[Ticket]:
 
 
 def is_addon_to(item: Ticket, ticket: int) -> bool:
-    """Whether a seat is an add-on to this ticket."""
+    """Whether an item is an add-on to this ticket."""
     return item.addon is not UNSET and item.addon.ticket == ticket
 
 
@@ -118,7 +118,7 @@ def _is_ticket(context: Context, key: str) -> bool:
 def chosen_addons(
     context: Context, tickets: tuple[Ticket, ...], body: Register, free: dict[str, int] | None
 ) -> Iterator[Ticket]:
-    """The seats of new add-ons. They take places from `free`; None while the tickets wait themselves."""
+    """The items of new add-ons. They take places from `free`; None while the tickets wait themselves."""
     spec = context.event.spec
     for number, chosen in enumerate(addons_of(body), context.event_state.next_ticket_number + len(tickets)):
         ticket_type = spec.ticket_type(chosen.ticket_type)

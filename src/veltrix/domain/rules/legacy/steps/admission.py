@@ -120,7 +120,7 @@ def form_refused(context: Context, version: int) -> StepResult | None:
 
 
 def party_refused(context: Context, body: Register) -> StepResult | None:
-    """Why these seats cannot be registered together, even if all are free."""
+    """Why these tickets cannot be registered together, even if all are free."""
     spec = context.event.spec
     off_sale: str | None = None
     for key in body.ticket_types:
@@ -140,7 +140,7 @@ def party_refused(context: Context, body: Register) -> StepResult | None:
 
 
 def person_refused(context: Context, person: str, ticket_count: int) -> StepResult | None:
-    """Why this person cannot get so many more seats."""
+    """Why this person cannot get so many more tickets."""
     spec = context.event.spec
     if not spec.has_per_person_limit:
         return None

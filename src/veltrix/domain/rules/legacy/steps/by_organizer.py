@@ -76,7 +76,7 @@ def _with_givers_money(decided: StepResult, person: str) -> StepResult:
 
 
 def remove_data(context: Context, body: RemoveAttendee) -> StepResult:
-    """Encrypt a registration's data with another key as before, or that of one seat's own holder."""
+    """Encrypt a registration's data with another key as before, or that of one ticket's own holder."""
     if body.ticket_number is UNSET:
         return until_3.remove_attendee(context, body)
     found = find_registration(context, body.registration)

@@ -1,4 +1,5 @@
-"""What the steps of all rules versions share: finding a registration and its seats, and its next version."""
+"""What the steps of all rules versions share: finding a registration and its tickets, and its next version.
+"""
 
 from __future__ import annotations
 
@@ -36,12 +37,12 @@ def find_any_registration(context: Context, registration: str) -> Registration |
 
 
 def active_ticket(registration: Registration, number: int) -> Ticket | None:
-    """The seat with this number, unless it was cancelled."""
+    """The ticket with this number, unless it was cancelled."""
     return next((ticket for ticket in registration.items if ticket.active and ticket.number == number), None)
 
 
 def scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
-    """The confirmed seat that a scan is about, with its registration; or why it cannot be checked in."""
+    """The confirmed ticket that a scan is about, with its registration; or why it cannot be checked in."""
     event = context.event_state
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")

@@ -201,8 +201,9 @@ def pass_on_invoice(decided: StepResult) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _Head:
-    """What invoices have apart from what is paid for. A correction has that of the invoice before. The
-    lines of the seats `elsewhere` are neither cancelled nor written again."""
+    """What invoices have apart from what is paid for. A correction has that of the invoice before. The lines
+    of the tickets `elsewhere` are neither cancelled nor written again.
+    """
 
     prefix: str
     language: str

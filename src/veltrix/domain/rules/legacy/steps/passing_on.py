@@ -56,7 +56,7 @@ def cancel(context: Context, body: Cancel) -> StepResult:
 
 
 def _of_others(found: Registration) -> set[int]:
-    """The seats of tickets that were passed on and stayed in the party, with their add-ons."""
+    """The tickets that were passed on and stayed in the party, with their add-ons."""
     tickets = {
         ticket.number for ticket in found.tickets() if ticket.person is not UNSET and ticket.is_transferred
     }

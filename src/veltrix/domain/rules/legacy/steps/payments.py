@@ -259,8 +259,9 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
 
 
 def after_repricing(context: Context, fact: Fact) -> StepResult:
-    """This fact about other seats or prices. What the money is enough for now is no longer held: add-ons at
-    once, a whole registration by a second fact."""
+    """This fact about other tickets or prices. What the money is enough for now is no longer held: add-ons at
+    once, a whole registration by a second fact.
+    """
     after = fact.registration
     assert after is not None
     after.set_tickets(_with_paid_addons(context, after))
@@ -315,8 +316,9 @@ def can_return(context: Context, found: Registration, person: str) -> bool:
 def _with_paid_addons(
     context: Context, found: Registration, free: dict[str, int] | None = None
 ) -> tuple[Ticket, ...]:
-    """The seats of a registration. If it is confirmed, it has the add-ons that its money is enough for, in
-    their order: those that are held, and with `free` seats also those whose hold has ended."""
+    """The tickets of a registration. If it is confirmed, it has the add-ons that its money is enough for, in
+    their order: those that are held, and with `free` seats also those whose hold has ended.
+    """
     if found.payment is UNSET or found.status is not RegistrationStatus.CONFIRMED:
         return found.items
     left_minor = found.payment.paid_minor - owed_first(found)

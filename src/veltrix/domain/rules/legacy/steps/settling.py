@@ -136,7 +136,7 @@ def _with_amount(context: Context, payment: Payment, body: RecordPayment, amount
 def _paid_tickets(
     context: Context, found: Registration, body: RecordPayment, amount_minor: int
 ) -> tuple[Ticket, ...]:
-    """The seats after so much of this money has arrived. That of a failed refund pays for nothing new."""
+    """The tickets after so much of this money has arrived. That of a failed refund pays for nothing new."""
     is_new = amount_minor > 0 and not body.refund_failed and found.status is not RegistrationStatus.CANCELLED
     if not is_new or body.source is UNSET or context.state.rules_version < PAYERS_KNOWN:
         return found.items
@@ -162,8 +162,9 @@ def _undone(context: Context, found: Registration) -> int | None:
 
 
 def _less_kept(found: Registration, promised: int | None) -> tuple[Ticket, ...]:
-    """The seats after a refund. What went back of places that were given back, or of a cancelled event, is
-    not owed again. What was `promised` for a cancelled event is."""
+    """The tickets after a refund. What went back of places that were given back, or of a cancelled event, is
+    not owed again. What was `promised` for a cancelled event is.
+    """
     missing_minor = methods.total_minor(found) - payment_of(found).paid_minor
     tickets = list(found.items)
     for index, ticket in enumerate(tickets):
@@ -184,7 +185,7 @@ def _less_kept(found: Registration, promised: int | None) -> tuple[Ticket, ...]:
 
 
 def _let_off(found: Registration) -> tuple[Ticket, ...]:
-    """The seats at prices that are paid. What is missing is taken off the last ones."""
+    """The tickets at prices that are paid. What is missing is taken off the last ones."""
     tickets = list(found.items)
     if found.status not in SEATED and found.status is not RegistrationStatus.EXPIRED:
         return found.items
@@ -204,7 +205,8 @@ def passed_on_from(
     event: EventState, giver: Registration, depth: int = 0, not_for: Container[int] = ()
 ) -> Iterator[tuple[str, Registration | None]]:
     """The registrations that tickets of this one became when they were passed on, and what those became. None
-    for one that is not loaded. Seats with a number in `not_for` are left out."""
+    for one that is not loaded. Tickets with a number in `not_for` are left out.
+    """
     for ticket in giver.items if depth < limits.PASSED_ON_FOLLOWED else ():
         if (
             ticket.passed_on is True
@@ -220,13 +222,14 @@ def passed_on_from(
 
 
 def passed_on_tickets(giver: Registration) -> tuple[int, ...]:
-    """The numbers of the seats that others have now."""
+    """The numbers of the tickets that others have now."""
     return tuple(ticket.number for ticket in giver.items if ticket.passed_on is True)
 
 
 def _not_for(context: Context, giver: Registration, body: RecordPayment) -> tuple[int, ...]:
-    """The seats that were passed on, and that this money does not pay for. What a transfer is for is not
-    known. A provider's money is for what was on its page, and the rest of it goes back."""
+    """The tickets that were passed on, and that this money does not pay for. What a transfer is for is not
+    known. A provider's money is for what was on its page, and the rest of it goes back.
+    """
     if body.source is not MoneySource.PROVIDER or context.state.rules_version < ONLY_AS_ASKED:
         return ()
     opened = payment_of(giver).opened
@@ -339,7 +342,7 @@ def _reconsider_hold(context: Context, after: Registration) -> bool:
 
 
 def _held_until(ticket: Ticket, until_ms: int) -> Ticket:
-    """The seat, if it is a held add-on only until this time."""
+    """The item, if it is a held add-on only until this time."""
     if ticket.addon is UNSET or ticket.held_until_ms is None or ticket.held_until_ms <= until_ms:
         return ticket
     return replace(ticket, addon=replace(ticket.addon, until_ms=until_ms))

@@ -233,8 +233,9 @@ def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
 def _new_addon(
     context: Context, found: Registration, ticket: Ticket, key: str, code: AccessCode | None
 ) -> Ticket:
-    """The seat of a new add-on. A ticket that had this add-on before gets the same seat again, so that a
-    registration cannot grow without end. A seat of which something was kept stays as it is."""
+    """The item of a new add-on. A ticket that had this add-on before gets the same item again, so that a
+    registration cannot grow without end. An item of which something was kept stays as it is.
+    """
     ticket_type = context.event.spec.ticket_type(key)
     assert ticket_type is not None, "an unknown category is refused"
     numbers = [
@@ -503,7 +504,7 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
 
 
 def ticket_refused(context: Context, body: CheckIn) -> StepResult | None:
-    """Why the scanned seat is no ticket, if so: it was passed on, or is an add-on."""
+    """Why the scanned item is no ticket, if so: it was passed on, or is an add-on."""
     event = context.event_state
     owner = event.ticket_owners.get(body.ticket_number)
     found = event.registrations.get(owner) if owner else None
@@ -526,7 +527,7 @@ def _ticket(context: Context, found: Registration, number: int) -> Ticket | None
 
 
 def _may_change(context: Context, ticket: Ticket) -> bool:
-    """Whether the sender's link gives access to this seat."""
+    """Whether the sender's link gives access to this item."""
     only = context.envelope.ticket_number
     return only is None or ticket.number == only or is_addon_to(ticket, only)
 

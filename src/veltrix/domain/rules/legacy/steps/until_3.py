@@ -173,7 +173,7 @@ def corrected_end_ms(context: Context, found: Registration, until_ms: int, ahead
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
-    """Cancel the registration, or one seat. Cancelling the last seat cancels the registration."""
+    """Cancel the registration, or one ticket. Cancelling the last ticket cancels the registration."""
     found = find_registration(context, body.registration)
     if isinstance(found, StepResult):
         return found
@@ -302,7 +302,7 @@ def attribute_key(context: Context, body: AttributeKey) -> StepResult:
 
 
 def check_in(context: Context, body: CheckIn) -> StepResult:
-    """Check in a confirmed seat once, or undo it."""
+    """Check in a confirmed ticket once, or undo it."""
     scanned = scanned_ticket(context, body)
     if isinstance(scanned, StepResult):
         return scanned

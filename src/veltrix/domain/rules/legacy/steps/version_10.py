@@ -2,8 +2,9 @@
 late (`../course_fees.py`). One mail tells what the organizer decides for several dates. What an
 invoice says is kept has the day that somebody had (`invoices.py`).
 
-Seats know which payments paid for them, and money goes back to those (`../payers.py`). A payment
-provider returns only what a registration still has of that payment (`settling.py`)."""
+Tickets know which payments paid for them, and money goes back to those (`../payers.py`). A payment provider
+returns only what a registration still has of that payment (`settling.py`).
+"""
 
 from __future__ import annotations
 
