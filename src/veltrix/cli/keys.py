@@ -163,15 +163,14 @@ async def _read_activity(config: Config, key: ApiKey) -> list[Activity]:
     """Return what a key has changed, as far as the audit log can be read."""
     from veltrix.adapters.system import SystemEntropy
     from veltrix.formats.encoding.encryption import DecryptionError
-    from veltrix.foundation.records.audit_log import KIND, AuditLogRecord
-    from veltrix.foundation.records.store import RecordStore
+    from veltrix.foundation.records.audit_log import audit_records
     from veltrix.ops.activity import summarize_activity
     from veltrix.ops.stores import documents, links_signer
     from veltrix.ports.errors import PortError
 
     with suppress(PortError, DecryptionError):
         async with documents(config) as store:
-            log = RecordStore(store, links_signer(config), SystemEntropy(), KIND, AuditLogRecord)
+            log = audit_records(store, links_signer(config), SystemEntropy())
             entries = [entry async for entry in log.scan(key.organizer) if entry.value.by == key.id]
             return summarize_activity(entries)
     return []

@@ -29,7 +29,9 @@ from veltrix.foundation.web.problems import DecisionRef
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, JsonResponse, Sendable
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
+from veltrix.ports.system import Entropy
 
 if TYPE_CHECKING:  # only needed for annotations
     from veltrix.ports.registration import Ports
@@ -113,9 +115,13 @@ class _PendingChange:
     """A `Place` if the command is not decided yet."""
 
 
+def audit_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[AuditLogRecord]:
+    return RecordStore(documents, signer, entropy, KIND, AuditLogRecord)
+
+
 class AuditLog:
     def __init__(self, ports: Ports, signer: Signer, actors: ActorDirectory) -> None:
-        self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, AuditLogRecord)
+        self.records = audit_records(ports.documents, signer, ports.entropy)
         self._ports = ports
         self._actors = actors
         self._pending: deque[_PendingChange] = deque()

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope
 from veltrix.formats.encoding.encryption import DecryptionError
-from veltrix.foundation.records.audit_log import KIND, AuditLogRecord
-from veltrix.foundation.records.store import Record, RecordStore
+from veltrix.foundation.records.audit_log import AuditLogRecord, audit_records
+from veltrix.foundation.records.store import Record
 from veltrix.ops.restoring.later_state import LaterState, surviving
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Members
@@ -56,9 +56,7 @@ class Comparison:
         foundation = self.session.foundation
         with suppress(PortError, DecryptionError):
             documents = surviving(self.later.documents)
-            entries = RecordStore(
-                documents, foundation.signer, foundation.ports.entropy, KIND, AuditLogRecord
-            )
+            entries = audit_records(documents, foundation.signer, foundation.ports.entropy)
             for organizer in self.organizers:
                 known = await foundation.audit_log.records.page(organizer, limit=1)
                 async for record in entries.scan(organizer):
