@@ -107,7 +107,7 @@ def new_idempotency_key() -> str:
 def order_body(
     name: str = "Ada", tickets: int = 1, ticket_type: str = "std", **overrides: Any
 ) -> dict[str, Any]:
-    """Return the request body for an order of `seats` tickets of the ticket type `category`."""
+    """Return the request body for an order of so many tickets of one type."""
     return {
         "contact": {"name": name, "email": f"{name.lower()}@example.org"},
         "seats": [{"category": ticket_type}] * tickets,

@@ -1,7 +1,4 @@
-"""A sample theatre with three rows of eight reserved seats, and request bodies for it.
-
-In the API, `seats` are tickets, `seat` is a ticket number, and `spot` is the reserved seat.
-"""
+"""A sample theatre with three rows of eight reserved seats, and request bodies for it."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Sample events with time slots or day tickets, as API request bodies. `categories` are ticket types."""
+"""Sample events with time slots or day tickets, as API request bodies."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 
 def programme_item(key: str, time: str, ticket_type: str = "tour", **slot_overrides: Any) -> dict[str, Any]:
-    """Build a programme item with three half-hour slots, each for one ticket of the type `category`."""
+    """Build a programme item with three half-hour slots, each for one ticket of the type `ticket_type`."""
     slots = {"key": key, "minutes": 30, "count": 3, "capacity": 1, "categories": [ticket_type]}
     return {"time": time, "title": key.title(), "slots": slots | slot_overrides}
 

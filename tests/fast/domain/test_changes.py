@@ -25,7 +25,9 @@ def test_a_new_command_is_unknown_before_its_version(monkeypatch):
 
 @pytest.mark.parametrize(("version", "seats_left"), [(10, 0), (11, 0), (12, 1)])
 def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, version, seats_left):
-    """`seat=1` cancels one of two tickets. If the field is ignored, the whole registration is cancelled."""
+    """`ticket_number=1` cancels one of two tickets. If the field is ignored, the whole registration is
+    cancelled.
+    """
     monkeypatch.setitem(NEW_FIELDS, commands.Cancel, {"ticket_number": 12})
     partition = partition_with_rules(version)
     event = partition.create(event_spec())

@@ -2,8 +2,8 @@
 
 Links and ticket codes are signed for a holder version, which rises with each ticket transfer.
 
-A token's `tag` is its truncated HMAC, and `seat` is a ticket's number. A receipt identifies a submitted
-command by its id and its position (partition and offset) in the command log.
+A token's `tag` is its truncated HMAC. A receipt identifies a submitted command by its id and its position
+(partition and offset) in the command log.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Tests of event validation, with one example for each validation error (`Fault`).
 
 `check_spec` validates an event's settings (`EventSpec`), and `check_change` an edit of them. `recorded`
-formats a fault as it is stored. Odd values such as 51 or 2161 are one beyond a limit in `limits`. A category
-is a ticket type, a pool a shared capacity, a `card` a multi-visit pass, and a draw a ticket lottery.
+formats a fault as it is stored. Odd values such as 51 or 2161 are one beyond a limit in `limits`. A pool is a
+shared capacity, and a draw a ticket lottery.
 """
 
 from __future__ import annotations

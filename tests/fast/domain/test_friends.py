@@ -44,7 +44,6 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     change = commands.ChangeAnswers(party.id, "new", dummy_payload("cmd_" + "1" * 32), form_version=1)
     (fact,) = submit_as_attendee(partition, party, ticket, change).facts
     after = fact.registration.items[1]
-    # `box` holds the attendee's encrypted personal data.
     assert (after.person, after.payload, after.is_transferred) == (person, change.payload, False)
     assert after.link_holders() == [2 if version >= VERSION_8 else 1]
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == [

@@ -1,4 +1,4 @@
-"""Tests the rules for passes (`card` in stored names): tickets for several visits to a series of events.
+"""Tests the rules for passes: tickets for several visits to a series of events.
 
 Passes are sold through an event of their own (`PASS_SALE`), and each visit books one occurrence of the
 series. Withdrawal is the buyer's right to revoke the purchase within 14 days.

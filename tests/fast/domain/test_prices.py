@@ -1,7 +1,7 @@
 """Tests of pay-what-you-want prices and of ticket types that require an access code.
 
 The rules run in an in-memory `Partition`. `prices` has the buyer's chosen price in cents for each ticket, or
-None for the default. An order's tickets are in `seats`.
+None for the default.
 """
 
 from __future__ import annotations

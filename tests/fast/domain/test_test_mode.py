@@ -2,8 +2,8 @@
 
 Registrations paid that way are deleted when test mode ends.
 
-Stored names call test mode `practice`. Commands go to an in-memory `Partition`, which returns a decision and
-its facts. `rust` is a paid workshop add-on of the sample conference, and amounts are in cents.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. `rust` is a paid workshop
+add-on of the sample conference, and amounts are in cents.
 """
 
 import pytest

@@ -31,7 +31,7 @@ def paid_sale():
 def unfinished_rebooking():
     """Return a sale in the middle of a rebooking, and the command that completes the rebooking."""
     sale, old = paid_sale()
-    # `seats` are ticket numbers: the old registration has ticket 1, and the new one ticket 2.
+    # The old registration has ticket 1, and the new one ticket 2.
     new = sale.partition.registration(sale.register("std"))
     sale.submit(
         LeaveOccurrence(old, sale.partition.registration(old).person, to=new.id, ticket_numbers=(1,)),

@@ -1,8 +1,8 @@
 """Tests that the audit of the vault, the store of encryption keys, distinguishes lost keys from erased ones.
 
-A registration and an invoice each have an encrypted payload (`box`) with its own key, and erasure destroys
-that key. Records, such as notes and bank accounts, use the person's key and the master key. Only keys of
-invoices within their retention period may be recovered from a backup.
+A registration and an invoice each have an encrypted payload with its own key, and erasure destroys that key.
+Records, such as notes and bank accounts, use the person's key and the master key. Only keys of invoices
+within their retention period may be recovered from a backup.
 """
 
 from copy import deepcopy

@@ -33,7 +33,7 @@ def check_account(event, registration):
     assert all(row.amount_minor > 0 for row in (*account.funds, *account.charges))
     # Money may be `UNASSIGNED` only while a command is being decided.
     assert {funds.pot for funds in account.funds}.isdisjoint({*EXTERNAL_POTS, Pot.UNASSIGNED})
-    # Subtract from each charge the funds that pay for it. `seat` is the ticket's number.
+    # Subtract from each charge the funds that pay for it.
     unpaid = Counter(
         {(charge.ticket_number, charge.order, charge.pot): charge.amount_minor for charge in account.charges}
     )

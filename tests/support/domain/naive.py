@@ -743,7 +743,7 @@ def ticket_type_refusals(spec: EventSpec, key: str, is_buyer: bool, now: int) ->
 
 
 def person_refusals(event: ModelEvent, person: str, tickets: int) -> set[Refusal]:
-    """Return the per-person limits that `seats` more tickets would violate."""
+    """Return the per-person limits that so many more tickets would violate."""
     refusals: set[Refusal] = set()
     existing = event.of_person(person)
     if event.spec.one_per_email and existing:

@@ -37,7 +37,7 @@ async def create_course(platform: ServerProcess, key: str) -> Course:
         booking = _checked_json(
             await public.post("/v1/bookings", json=body, headers={"idempotency-key": key_of(900)})
         )
-        # A pass ("card" in the API) is sold through an event of its own, which this request creates.
+        # A pass is sold through an event of its own, which this request creates.
         offer = {"visits": 2, "months": 60, "price": {"amount_minor": 3000, "currency": "EUR"}}
         sale = _checked_json(await organizer.post(f"/v1/series/{series}/cards", json=offer))
         order = person(2) | {

@@ -128,7 +128,7 @@ class RemotePlatform:
     async def register_guest(
         self, event: str, name: str, *tickets: Any, who: str = "", **fields: Any
     ) -> dict[str, Any]:
-        """Register a person, and return the registration with its link. `seats` are type keys or bodies."""
+        """Register a person, and return the registration with its link. `tickets` are type keys or bodies."""
         bodies = [
             {"category": ticket} if isinstance(ticket, str) else ticket for ticket in tickets or ("seat",)
         ]

@@ -5,7 +5,7 @@ something that happens between the start and the end of the way, such as a price
 the money goes back.
 
 Ways and features are configured by a `Sale`: fragments of the API bodies for the `event`, the tested
-`ticket_type`, the `order` and each ordered ticket (`seat`). `|` merges the fragments of two sales.
+`ticket_type`, the `order` and each ordered `ticket`. `|` merges the fragments of two sales.
 """
 
 from __future__ import annotations

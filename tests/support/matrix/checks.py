@@ -1,8 +1,7 @@
 """Assertions of the combinatorial sales tests: orders, mails, invoices, refunds and check-in match the model.
 
 `shop` sends the requests of one test case (`shop.cell`), whose `way` is how the tickets are obtained.
-`outcome` is the result that `model.py` predicts. In the API, an order's `seats` are its tickets and add-ons
-(extras), and a `spot` is a reserved seat.
+`outcome` is the result that `model.py` predicts.
 """
 
 import re

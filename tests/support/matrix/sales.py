@@ -33,7 +33,7 @@ class Sale:
 
     event: Json = field(default_factory=dict)
     ticket_type: Json = field(default_factory=dict)
-    """The fields of the tested ticket type. The API calls ticket types `categories`."""
+    """The fields of the tested ticket type."""
     order: Json = field(default_factory=dict)
     ticket: Json = field(default_factory=dict)
     """The fields of each ordered ticket of the tested type."""

@@ -2,7 +2,7 @@
 
 Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
 with `choose`, and may return invariant violations. `skip_unless` skips a step that is impossible in the
-current state. In the API, a `seat` is a ticket or an add-on, and a `card` is a multi-visit pass.
+current state.
 """
 
 import json

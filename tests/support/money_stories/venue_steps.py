@@ -1,8 +1,7 @@
 """Steps of the random payment scenarios for reserved seats, time slots and a limited discount code.
 
 Each step sends requests through `player` and makes its random choices with `choose`. `skip_unless` skips a
-step that is impossible in the current state. In the API, a `seat` is a ticket, and a `spot` its reserved
-seat.
+step that is impossible in the current state.
 """
 
 from tests.support.money_stories.player import HALL_SEATS, LIMITED_CODE, SLOTS, Actor, Player

@@ -288,7 +288,7 @@ class NotificationHarness:
         return registration
 
     async def transfer(self, registration: Registration, name: str, ticket_number: int | None = None) -> None:
-        """Transfer a registration, or only the ticket with the number `seat`, to another person."""
+        """Transfer a registration, or only the ticket with the number `ticket_number`, to another person."""
         payload = await self.encrypt_person(registration.event, Person(name, address_of(name)))
         await self.submit(
             Transfer(registration.id, person_of(name), payload, ticket_number), registration.event

@@ -1,6 +1,6 @@
 """Helpers for tests of mail texts: they build sample notices, render them, and parse the resulting mails.
 
-A notice is the stored record of a mail to send. A `box` holds a person's encrypted data.
+A notice is the stored record of a mail to send.
 """
 
 from __future__ import annotations
@@ -95,8 +95,8 @@ def notice_data(
     """Build everything that is needed to render one mail, with sample values for what is not given.
 
     - `person` is the recipient, `about` the registration, and `of` its event.
-    - `fact` is the kind of change that caused the mail, `seq` that change's sequence number, and `seat` the
-      number of the ticket that it concerns.
+    - `fact` is the kind of change that caused the mail, `seq` that change's sequence number, and
+      `ticket_number` the number of the ticket that it concerns.
     - `single` addresses the holder of `GUEST_TICKET` instead of the order's contact.
     """
     single = kind in SINGLE_TICKET_KINDS if single is None else single

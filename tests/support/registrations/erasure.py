@@ -23,7 +23,6 @@ async def decryptable_data(platform: Platform, event: str) -> str:
         decode_command(record.value)
         for record in await platform.log.read(partition=PARTITION, offset=0, max_records=10_000, wait_s=0)
     ]
-    # `box` is the encrypted personal data of a command or of a guest.
     payloads = [command.payload for command in commands]
     for command in commands:
         guests = getattr(command.body, "guests", None) or ()

@@ -1,8 +1,8 @@
 """Submits invalid event definitions, so that a release's refusals are recorded for replay (see
 `rules_replay.py`).
 
-Each definition breaks one validation rule, because a decision reports only the first error. A `category` is a
-ticket type: `addon_to=()` makes it an add-on to any ticket, and `card` makes it a multi-visit pass.
+Each definition breaks one validation rule, because a decision reports only the first error. `addon_to=()`
+makes a ticket type an add-on to any ticket, and `pass_terms` make it a multi-visit pass.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Command sequences for branches of the domain rules that neither tests nor random commands reach.
 
 Their decisions are recorded at a release and replayed by later versions, so they need no assertions, and many
-commands are invalid on purpose. `Partition` decides commands in memory. In commands, `seat` is a ticket
-number, `category` a ticket type, and amounts are in minor units.
+commands are invalid on purpose. `Partition` decides commands in memory.
 
 Only a release's own code adds to its recordings. To record a new sequence, copy this folder into a checkout
 of the release, run `python -m tests.support.released.write_rules RELEASE --supplement RULES` there, and

@@ -2,7 +2,7 @@
 business rules.
 
 Their decisions are recorded at a release and replayed by later versions, so they need no assertions, and many
-commands are invalid on purpose. In commands, `spot` is a reserved seat and `seat` a ticket number.
+commands are invalid on purpose.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """A fully populated example of each kind of command and fact, for the golden files of the wire format.
 
-The values are arbitrary but must stay fixed. `ANN` and `BOB` are hashes that identify people. In field names,
-`box` is encrypted personal data, `seat` a ticket number, and `arrival` the log generation and offset packed
-into one integer.
+The values are arbitrary but must stay fixed. `ANN` and `BOB` are hashes that identify people. `arrival` is
+the log generation and offset packed into one integer.
 """
 
 from __future__ import annotations

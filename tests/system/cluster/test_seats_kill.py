@@ -1,7 +1,6 @@
 """Tests that a sale of reserved seats survives kill -9 of a cluster's processes.
 
-150 parties of two fill a hall of 15 rows with 20 seats each. In the API and the database (the ledger), `spot`
-is the reserved seat and `seat` is a ticket.
+150 parties of two fill a hall of 15 rows with 20 seats each.
 """
 
 import asyncio

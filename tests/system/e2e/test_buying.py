@@ -1,4 +1,4 @@
-"""Browser test of buying a ticket at phone width. Payments use test mode (`practice`), without real money."""
+"""Browser test of buying a ticket at phone width. Payments use test mode, without real money."""
 
 import pytest
 

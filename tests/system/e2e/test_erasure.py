@@ -1,6 +1,6 @@
 """Erasing a person destroys their keys and leaves nothing readable on disk, and the audit still passes.
 
-Personal data in the log is stored in encrypted payloads (`box`), each under its own key in the vault.
+Personal data in the log is stored in encrypted payloads, each under its own key in the vault.
 """
 
 from __future__ import annotations

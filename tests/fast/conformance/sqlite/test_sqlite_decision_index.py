@@ -112,7 +112,7 @@ async def test_commands_and_people_are_found_in_old_block(
     stored = await ledger.decision(command.id)
     assert stored is not None
     assert stored[0].subject == first.id
-    # `keys_of` finds a person's encryption keys. A registration's `box` is its encrypted personal data.
+    # `keys_of` finds a person's encryption keys.
     assert (await ledger.keys_of(event, "anna", before_offset=BEYOND_LOG_END))[0] == first.payload.key_id
     assert [entry.subject for entry, _ in await ledger.history(event, "anna", after=-1, limit=10)][:1] == [
         first.id

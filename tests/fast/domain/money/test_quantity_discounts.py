@@ -1,7 +1,7 @@
 """Tests of quantity discounts at purchase and after an order changes.
 
-A discount applies from the `min_tickets`-th ticket on, or with `all_tickets` to the whole order. In commands,
-`seat` is a ticket's number and `Move` changes its type. Amounts (`_minor`) are in cents.
+A discount applies from the `min_tickets`-th ticket on, or with `all_tickets` to the whole order. `Move`
+changes a ticket's type. Amounts (`_minor`) are in cents.
 """
 
 import pytest

@@ -1,8 +1,7 @@
 """Tests of how reserved seats are assigned when tickets are bought, changed, transferred or cancelled.
 
-In the code, a `spot` is a reserved seat such as "/B/8" (row B, seat 8), whereas `seat` and `seats` refer to
-tickets. `hall` is the seating plan. Commands go to an in-memory `Partition`, which returns a decision and its
-facts.
+A seat has a key such as "/B/8" (row B, seat 8). `hall` is the seating plan. Commands go to an in-memory
+`Partition`, which returns a decision and its facts.
 """
 
 from random import Random

@@ -1,8 +1,8 @@
 """Tests of files uploaded as answers to form questions: who can upload and read them, and their retention.
 
 The sample event `CAMP` asks for a consent file for each child's ticket. `upload` returns a token to submit as
-the answer, `child` builds a ticket (a "seat" in the API), and `family` builds Ada's order. A link is the
-secret with which a buyer accesses an order without an API key.
+the answer, `child` builds a ticket, and `family` builds Ada's order. A link is the secret with which a buyer
+accesses an order without an API key.
 """
 
 from __future__ import annotations

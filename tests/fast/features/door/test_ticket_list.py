@@ -1,8 +1,7 @@
 """Tests of the check-in API and of the ticket list that check-in devices download for offline use.
 
 A check-in list is an entrance or session at which tickets are scanned. The server answers sync requests from
-an in-memory list of changes, or else from the ledger (the database). In the API, `seat` is a ticket's number
-and `ticket` is the signed code in its QR code.
+an in-memory list of changes, or else from the ledger (the database).
 """
 
 import hmac

@@ -1,8 +1,8 @@
 """Tests of the HTTP API for creating, reading, changing and deleting events, on an in-process platform.
 
 `platform.organizer` is a client with an API key, and `platform.public` is anonymous. `open_event` creates and
-publishes the sample `EVENT`, which leaves it at version 2. In the API, `categories` are ticket types and
-`pools` are capacities. Validation tests run without the command processor (`deciding=False`).
+publishes the sample `EVENT`, which leaves it at version 2. `pools` are capacities. Validation tests run
+without the command processor (`deciding=False`).
 """
 
 from __future__ import annotations

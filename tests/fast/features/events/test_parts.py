@@ -1,6 +1,4 @@
-"""Tests of the API routes that change a single ticket type ("category"), access code or question of an
-event.
-"""
+"""Tests of the API routes that change a single ticket type, access code or question of an event."""
 
 import asyncio
 

@@ -1,7 +1,6 @@
 """Tests of the API route that imports registrations from CSV or NDJSON and reports on each row.
 
-Each valid row becomes a command, which a background processor accepts or refuses. In the API, `seats` are
-tickets and `categories` are ticket types.
+Each valid row becomes a command, which a background processor accepts or refuses.
 """
 
 from __future__ import annotations

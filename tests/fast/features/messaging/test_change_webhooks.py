@@ -1,8 +1,7 @@
 """End-to-end tests for webhooks about invoices, refunds, disputes and series (recurring events).
 
 An endpoint receives these kinds (`CHANGE_KINDS`) only if it subscribes to them by name. The tests use an
-in-memory platform and a simulated payment provider. A notice is one queued webhook. The API calls test mode
-`practice`, and a multi-visit pass `card`.
+in-memory platform and a simulated payment provider. A notice is one queued webhook.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Tests of ticket types that admit several people (group tickets, such as a table) or nobody (donations).
 
-A group ticket becomes one entry in `seats` per person, and one of them carries the price. The API calls
-ticket types `categories`. In the order form, `n.<key>` is the quantity of a ticket type.
+A group ticket becomes one entry in `seats` per person, and one of them carries the price. In the order form,
+`n.<key>` is the quantity of a ticket type.
 """
 
 from __future__ import annotations

@@ -1,6 +1,4 @@
-"""API tests for searching and filtering an event's registrations.
-The API calls tickets `seats` and ticket types `categories`.
-"""
+"""API tests for searching and filtering an event's registrations."""
 
 import asyncio
 from unittest.mock import AsyncMock

@@ -2,7 +2,7 @@
 
 A transfer gives the registration to a new holder and revokes the old link; `signer.link(id, 2)` builds the
 second holder's link. A hold is a reservation that must be confirmed before a deadline. A receipt is the URL
-at which the result of an asynchronous request can be read. The API calls tickets `seats`.
+at which the result of an asynchronous request can be read.
 """
 
 from __future__ import annotations

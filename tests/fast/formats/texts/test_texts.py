@@ -18,11 +18,11 @@ def english_texts(parts):
 
 
 def test_attendee_texts_say_seat_only_for_numbered_seats():
-    """Texts about numbered seats have "spot" in their key."""
+    """The keys say which texts are about numbered seats."""
     wording = {
         key: re.sub(r"{[^}]*}", "", text)
         for key, text in english_texts(["pages", "problems", "mails"]).items()
-        if "spot" not in key
+        if not re.search("spot|^pages/seats/|^pages/companion_seat$", key)
     }
     assert wording
     assert [key for key, text in wording.items() if re.search(r"\bseats?\b", text, re.IGNORECASE)] == []

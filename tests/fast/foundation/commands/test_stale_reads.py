@@ -68,7 +68,7 @@ async def make_filled_cache(value):
 
 @pytest.mark.parametrize("began_before_adoption", [False, True])
 def test_the_first_concurrent_requests_get_the_current_rules(began_before_adoption):
-    """Under a stale rules version, the friend's ticket would lack its own encrypted personal data (`box`)."""
+    """Under a stale rules version, the friend's ticket would lack its own encrypted personal data."""
 
     async def scenario(simulation):
         event = await simulation.platform.open_event(pools=[{"key": "main", "capacity": 24}])

@@ -1,9 +1,9 @@
 """Tests of `check_passes`, which verifies that each used visit of a multi-visit pass matches exactly one
 ticket.
 
-A pass (stored as "card") is sold through an event of its own. A visit takes two commands: one deducts it from
-the pass, and one registers for the date. The check reads their facts. `PASSES` is the version of the business
-rules that introduced passes.
+A pass is sold through an event of its own. A visit takes two commands: one deducts it from the pass, and one
+registers for the date. The check reads their facts. `PASSES` is the version of the business rules that
+introduced passes.
 """
 
 import pytest

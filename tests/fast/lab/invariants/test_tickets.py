@@ -1,7 +1,7 @@
 """Tests that the simulator's `check_seats` detects invalid add-ons, access codes, payments and ticket
 transfers.
 
-Most tests record valid facts from the real business rules, and corrupt the last one. A registration's `seats`
+Most tests record valid facts from the real business rules, and corrupt the last one. A registration's `items`
 are its tickets and add-ons, and `addons=((0, "rust"),)` adds the Rust workshop to the first ticket.
 """
 

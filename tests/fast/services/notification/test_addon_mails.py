@@ -1,7 +1,7 @@
 """Tests the text of the mails sent when an add-on (an extra for a ticket, such as a workshop) is chosen or
 promoted from its waitlist.
 
-An add-on is stored as another `Ticket` in the order's `seats`, here number 2. `HELD` means reserved until it
+An add-on is stored as another `Ticket` in the order's `items`, here number 2. `HELD` means reserved until it
 is paid.
 """
 

@@ -3,7 +3,7 @@
 `NotificationHarness` runs real commands in memory. By default, Ada registers for a four-day course at €100,
 so each day is worth €25; `_minor` amounts are cents. When a day is cancelled with a refund, a background job
 submits `RefundDay` for each registration, which these tests do directly. `addon_to=()` makes a ticket type an
-add-on to any ticket. A registration's `seats` are its tickets, and `Move` changes a ticket's type or slot.
+add-on to any ticket. `Move` changes a ticket's type or slot.
 """
 
 from __future__ import annotations

@@ -2,8 +2,7 @@
 
 The planner receives published facts as hints from an unreliable feed, and fills gaps from the ledger, the
 database of facts. Its position is the number of the last planned fact. A fan-out notifies everybody
-registered for an event. The harness runs real commands; "std" and "stu" are ticket types, and `seat` is a
-ticket's number.
+registered for an event. The harness runs real commands; "std" and "stu" are ticket types.
 """
 
 from __future__ import annotations

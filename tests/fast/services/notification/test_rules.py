@@ -1,8 +1,8 @@
 """Tests for the pure functions that decide who gets which kind of notice (mail) for each fact.
 
-The contact is the person who registered, and a guest holds a single ticket of the registration; `seat` is a
-ticket's number. An addressee consists of the id of the key that encrypts their data (`box`) and their person
-id, which is None if the fact does not contain it. A fan-out notifies everybody registered for an event.
+The contact is the person who registered, and a guest holds a single ticket of the registration. An addressee
+consists of the id of the key that encrypts their data and their person id, which is None if the fact does not
+contain it. A fan-out notifies everybody registered for an event.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Tests for the mails about add-ons, payments, refunds, ticket transfers and guests, produced by running real
 commands in memory.
 
-The contact places the order, and a guest holds one of its tickets (`order.seats`). A booking is an order for
-several dates. Ticket codes start with "T1", and a negative payment records a refund. The business rules are
-versioned: tests start at version 4, and `AdoptRules` upgrades to a version with the feature under test.
+The contact places the order, and a guest holds one of its tickets. A booking is an order for several dates.
+Ticket codes start with "T1", and a negative payment records a refund. The business rules are versioned: tests
+start at version 4, and `AdoptRules` upgrades to a version with the feature under test.
 """
 
 from __future__ import annotations

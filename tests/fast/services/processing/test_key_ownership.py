@@ -1,8 +1,8 @@
 """Tests that an encryption key is kept while stored data uses it, and that unused keys are destroyed.
 
-Personal data in a command is an encrypted payload (`box`), usually under a new key in the vault. If the
-command is refused or quarantined (set aside after an error), a sweep destroys that key. However, a command
-that corrects an invoice reuses the stored invoice's key, so destroying it would make the invoice unreadable.
+Personal data in a command is an encrypted payload, usually under a new key in the vault. If the command is
+refused or quarantined (set aside after an error), a sweep destroys that key. However, a command that corrects
+an invoice reuses the stored invoice's key, so destroying it would make the invoice unreadable.
 """
 
 import pytest

@@ -1,7 +1,6 @@
 """Tests that the ledger (the main database) stores reserved seats, and rejects two tickets on one seat.
 
-In stored names, `spot` is a seat, such as "/A/1", and `registration.seats` are the tickets. `taken_seats`
-maps each seat to its ticket's number.
+`taken_seats` maps each seat to its ticket's number.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 `conference()` has three seats at no charge, and two add-ons at 500 cents: a workshop for one person and a
 dinner for two. `owner` processes the commands of partition 0 and commits their results. Tickets and add-ons
-are both rows of the table "seats", numbered in order of purchase, and `seat=` takes such a number. A guest is
-an attendee with their own e-mail address.
+are both rows of the table "seats", numbered in order of purchase, and `ticket_number=` takes such a number. A
+guest is an attendee with their own e-mail address.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Upgrade scenarios for reserved seats ("spots" in the API), time slots, file uploads and the box office.
+"""Upgrade scenarios for reserved seats, time slots, file uploads and the box office.
 
 Each is a pair of functions, run before and after the upgrade, that share `site.memory.notes`. `Site` records
 the responses, which are compared between releases.

@@ -1,4 +1,4 @@
-"""Deliberate bugs (mutants) in payments, invoices and multi-visit passes ("cards").
+"""Deliberate bugs (mutants) in payments, invoices and multi-visit passes.
 
 The simulator must detect each one, with an error that matches the regular expression `complaint`. Each
 `Patch` gives a module, a piece of its source and the replacement. `features` selects the simulated workload,

@@ -1,6 +1,6 @@
 """Tests `veltrix vault check` and `recover`, which find lost invoice keys and copy them from a backup.
 
-The vault stores a key for each encrypted payload (`box`). Keys of personal data are never recovered.
+The vault stores a key for each encrypted payload. Keys of personal data are never recovered.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Browser test of booking a date of a series with a pass, a ticket for several visits (`card` in the API).
+"""Browser test of booking a date of a series with a pass, a ticket for several visits.
 
 The form field `slot` holds the entry time, and `s0.spot` the seat of the first ticket.
 """

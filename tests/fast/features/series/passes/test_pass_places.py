@@ -3,7 +3,6 @@ questions.
 
 The sample pass costs €30 for three visits to a series, and is sold through a separate event, `sale`. Price
 steps are ticket types that follow each other; `EARLY_BIRD` has two early tickets before the standard price.
-The API calls a pass `card`, a ticket `seat`, a numbered seat `spot` and a time `slot`.
 """
 
 import asyncio

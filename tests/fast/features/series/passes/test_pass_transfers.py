@@ -1,8 +1,8 @@
 """Tests transferring a multi-visit pass, or a ticket booked with one, to another person.
 
-The sample pass (`card` in the API) costs €30 for three visits. A withdrawal is the buyer's statutory
-cancellation of the pass, and rebooking moves a ticket to another date. Some tests also run under older
-versions of the decision rules, which stay in use until an upgrade completes.
+The sample pass costs €30 for three visits. A withdrawal is the buyer's statutory cancellation of the pass,
+and rebooking moves a ticket to another date. Some tests also run under older versions of the decision rules,
+which stay in use until an upgrade completes.
 """
 
 import pytest

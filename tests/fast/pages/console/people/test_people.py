@@ -4,8 +4,8 @@
 submits a form and accepts its confirmation dialog (the field `sure`). The dialog's text is then in
 `confirmation`.
 
-The default event has three seats and two ticket types ("categories"): `std` for €25 and `vip` for €99. In
-requests, a `seat` is a ticket, and `addon_to: []` declares an add-on ("extra") for any ticket.
+The default event has three seats and two ticket types: `std` for €25 and `vip` for €99. In requests, a `seat`
+is a ticket, and `addon_to: []` declares an add-on ("extra") for any ticket.
 """
 
 import re

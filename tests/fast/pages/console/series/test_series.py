@@ -1,8 +1,8 @@
 """Tests creating and managing a series in the organizer console.
 
 A series repeats an event; each occurrence ("date") is an event of its own, created in the background
-(`wait_for_series`). A course is a series sold only as a whole (`only_together`), and a pass (`card` in the
-API) is a ticket for several visits. The payment provider `practice` is test mode.
+(`wait_for_series`). A course is a series sold only as a whole (`only_together`), and a pass is a ticket for
+several visits. The payment provider `practice` is test mode.
 
 `sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client. The
 recurrence form shows a preview until it is submitted with `step=save`.

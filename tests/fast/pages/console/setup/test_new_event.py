@@ -1,8 +1,8 @@
 """Tests the console's form for a new event: defaults, validation, preview and opening the sale.
 
-The chosen `kind` (talk, conference and so on) is a template that supplies ticket types ("categories") and
-questions. `build_event_body` converts form fields to the API request body. `sign_in()` returns a team
-member's simulated browser, and `platform.organizer` is an API client.
+The chosen `kind` (talk, conference and so on) is a template that supplies ticket types and questions.
+`build_event_body` converts form fields to the API request body. `sign_in()` returns a team member's simulated
+browser, and `platform.organizer` is an API client.
 """
 
 import re

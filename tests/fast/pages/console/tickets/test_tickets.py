@@ -3,9 +3,9 @@
 Form fields are prefixed with their row: `t0` is the first ticket type, `t0.s0` its first price step, `x0` an
 add-on, `c0` an access code, `b0` a code batch and `p0` a capacity pool.
 
-A price step, such as an early-bird price, is stored as its own ticket type ("category"), which the next one
-names in `after`. The field `gone` deletes a row, `off` takes it off sale, `who` sets who may buy it, and
-`least` is the minimum of a buyer-chosen price. Submitting `do` reveals optional fields without saving.
+A price step, such as an early-bird price, is stored as its own ticket type, which the next one names in
+`after`. The field `gone` deletes a row, `off` takes it off sale, `who` sets who may buy it, and `least` is
+the minimum of a buyer-chosen price. Submitting `do` reveals optional fields without saving.
 """
 
 from __future__ import annotations

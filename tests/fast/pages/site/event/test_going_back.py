@@ -242,7 +242,7 @@ async def test_checkout_steps_keep_the_slug_url():
 
 
 async def test_switching_to_bank_transfer_keeps_the_chosen_seats(monkeypatch):
-    """The seat map must offer the seats ("spots") that the buyer's own unpaid order holds."""
+    """The seat map must offer the seats that the buyer's own unpaid order holds."""
     monkeypatch.setattr("veltrix.features.events.seat_availability.SEATS_FRESH_S", 0)
     async with unpaid_order(hall="[hall]\nA-C: 1-4", choose_spots=True) as (platform, event, form, _):
         path = await order_path(platform, event, form)

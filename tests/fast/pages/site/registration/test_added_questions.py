@@ -2,8 +2,8 @@
 (extra).
 
 At the sample tasting, the "wine" add-on and the "bar" ticket require an adult's date of birth (form field
-`s0.q.born`). The order page's `addons` dialog adds an add-on, and `slots?seat=2` swaps the existing one. The
-API calls tickets and add-ons `seats`, and numbers them from 1.
+`s0.q.born`). The order page's `addons` dialog adds an add-on, and `slots?seat=2` swaps the existing one.
+Tickets and add-ons are numbered from 1.
 """
 
 import pytest

@@ -2,8 +2,7 @@
 
 `conference` registers Ada, by default for a €100 ticket (`conf`), a €25 dinner (`eat`) and the full Rust
 workshop. A ticket link shows a guest only their own ticket. An offer (`/o/…`) is a link with which another
-person takes over a ticket. The API calls tickets `seats`, and the form field `s0.q.<key>` is an answer for
-the first ticket.
+person takes over a ticket. The form field `s0.q.<key>` is an answer for the first ticket.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Browser tests of the pages of a series (a repeating event) and of the dialog that creates one.
 
-A course is a series whose dates are sold only together. A pass (`card` in the API) is a ticket for several
-visits, and is sold through an event of its own.
+A course is a series whose dates are sold only together. A pass is a ticket for several visits, and is sold
+through an event of its own.
 """
 
 from __future__ import annotations
