@@ -352,7 +352,7 @@ def _new_registration(
         context.arrival,
         status,
         body.person,
-        body.payload,  # the encrypted personal data
+        body.payload,
         tickets,
         now_ms,
         now_ms,

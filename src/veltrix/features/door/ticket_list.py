@@ -73,11 +73,11 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     is a course, which is sold only as a whole.
     """
 
-    ticket_number: int = msgspec.field(name="seat")  # the ticket number
+    ticket_number: int = msgspec.field(name="seat")
     holder: int
     registration: str
     status: str
-    ticket_type: str = msgspec.field(name="category")  # the key of the ticket type
+    ticket_type: str = msgspec.field(name="category")
     name: str = ""
     code: str = ""
     addons: list[str] = []
@@ -91,7 +91,7 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     check_ins: list[CheckInsOut] = []
     slot: str = ""
     addon_slots: list[str] = []
-    seat: str = msgspec.field(default="", name="spot")  # the reserved seat
+    seat: str = msgspec.field(default="", name="spot")
     unanswered: list[str] = []
     group: int = 0
 

@@ -69,7 +69,7 @@ class WalkInBody(msgspec.Struct, forbid_unknown_fields=True):
     that was recorded for it.
     """
 
-    ticket_type: Key = msgspec.field(name="category")  # the ticket type
+    ticket_type: Key = msgspec.field(name="category")
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     name: Name = ""
     email: Email | None = None

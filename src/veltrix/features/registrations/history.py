@@ -165,8 +165,8 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     kind: str
     by: str | None
     name: str | None = None
-    ticket_number: int | UnsetType = msgspec.field(default=UNSET, name="seat")  # the ticket's number
-    ticket_type: str | UnsetType = msgspec.field(default=UNSET, name="category")  # the key of the ticket type
+    ticket_number: int | UnsetType = msgspec.field(default=UNSET, name="seat")
+    ticket_type: str | UnsetType = msgspec.field(default=UNSET, name="category")
     slot: str | UnsetType = UNSET
     amount_minor: int | UnsetType = UNSET
     currency: str | UnsetType = UNSET

@@ -128,7 +128,7 @@ class AttendanceRow(msgspec.Struct):
     """A ticket that is confirmed or was used, and the days on which it was checked in."""
 
     registration: str
-    ticket_number: int = msgspec.field(name="seat")  # the ticket's number
+    ticket_number: int = msgspec.field(name="seat")
     name: str | None
     ticket_type: str = msgspec.field(name="category")
     days: dict[str, str]

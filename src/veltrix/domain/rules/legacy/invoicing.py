@@ -72,8 +72,7 @@ def was_shared(found: Registration) -> bool:
 
 
 def passed_tickets(found: Registration) -> list[int]:
-    """The tickets that were passed on, and whose lines are corrected by the registrations that they became.
-    """
+    """The tickets that were passed on, whose lines are corrected by the registrations that they became."""
     return [ticket.number for ticket in found.items if ticket.passed_on is True]
 
 

@@ -214,11 +214,11 @@ def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
     """A checked-in ticket as the page shows it."""
     payment = checked_in.payment
     return {
-        "seat": checked_in.ticket_number,  # the ticket's number
+        "seat": checked_in.ticket_number,
         "registration": checked_in.registration,
         "name": checked_in.attendee.name if checked_in.attendee else "",
-        "category": checked_in.ticket_type,  # the ticket type
-        "spot": checked_in.seat or "",  # the reserved seat
+        "category": checked_in.ticket_type,
+        "spot": checked_in.seat or "",
         "addons": checked_in.addons or [],
         "unanswered": checked_in.unanswered or [],
         "due_minor": max(0, payment.due_minor) if payment else 0,

@@ -224,7 +224,7 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: TicketOut) -> Iterator[
         ticket.slot or list(kind_by_type.values()).count(kind_by_type[ticket.ticket_type]) > 1
     ):
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
-    if ticket.seat:  # a reserved seat
+    if ticket.seat:
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
     if ticket.admits and addon_type_count:
         yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")

@@ -96,7 +96,7 @@ class TicketIdentity(NamedTuple):
 
     attendee: str
     email: str
-    ticket_code: str  # the ticket code; empty unless the ticket is valid
+    ticket_code: str  # empty unless the ticket is valid
     qr: str  # the ticket code as a QR code in SVG
     seat: str  # the label of the reserved seat, if any
 
@@ -113,7 +113,7 @@ class TicketView(NamedTuple):
     attendee: str
     email: str
     checked_in: bool
-    ticket_code: str  # the ticket code; empty unless the ticket is valid
+    ticket_code: str  # empty unless the ticket is valid
     qr: str  # the ticket code as a QR code in SVG
     may_cancel: bool
     back: RefundPreview | None  # the refund if the ticket and its add-ons are cancelled now
@@ -164,7 +164,7 @@ class RegistrationPageView(NamedTuple):
     lead: str  # the sentence below the heading
     name: str
     email: str
-    tickets: list[TicketView]  # the tickets
+    tickets: list[TicketView]
     payment: PaymentView | None
     refunds_others: bool  # whether a refund would go to a previous holder of the tickets
     pay_by: str  # the payment deadline of reserved tickets

@@ -192,7 +192,7 @@ class TicketDownloads:
                     "name": sanitize_multiline(ticket.attendee or tickets.view.name),
                     "when": ticket_times(ticket.number),
                     "ticket": sanitize_multiline(ticket.title),
-                    "spot": sanitize_multiline(ticket.seat),  # the reserved seat
+                    "spot": sanitize_multiline(ticket.seat),
                     "more": fmt.comma.join(
                         sanitize_multiline(addon.title)
                         for addon in ticket.addons

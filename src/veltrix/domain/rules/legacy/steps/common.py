@@ -1,5 +1,4 @@
-"""What the steps of all rules versions share: finding a registration and its tickets, and its next version.
-"""
+"""What the steps of all rules versions share: finding a registration, its tickets and its next version."""
 
 from __future__ import annotations
 
