@@ -62,10 +62,8 @@ MUTANTS = (
             ),
             Patch(
                 "veltrix.features.registrations.register",
-                "        self._submitter.gateway.admit(\n"
-                "            cached_event.partition, event_id, newcomer=True\n"
-                "        )",
-                "        _ = event_id",
+                "        self._submitter.gateway.admit(cached_event.partition, event.id, newcomer=True)",
+                "        pass",
             ),
         ),
         complaint="was turned away",
@@ -105,7 +103,7 @@ MUTANTS = (
         "seats left are said with the offset that they are as of",
         (
             Patch(
-                "veltrix.foundation.schemas.events",
+                "veltrix.foundation.schemas.seat_counts",
                 "        AsOf(view.partition, view.next_offset),\n",
                 "        AsOf(view.partition, max(0, view.next_offset - 1)),\n",
             ),
