@@ -130,7 +130,8 @@ def shared_settings() -> dict[str, Any]:
                 "wal_log_hints": "on",  # lets a former primary be rewound and rejoin
                 "max_wal_senders": "10",
                 "max_replication_slots": "10",
-                "wal_keep_size": "256MB",
+                # A rewound primary replays from the last common checkpoint, which no slot retains.
+                "wal_keep_size": parameters()["max_wal_size"],
                 "max_slot_wal_keep_size": "4GB",  # about two hours of steady sales; protects the disk
             },
         },

@@ -8,6 +8,7 @@ import pytest
 
 from veltrix.app.failover import keys
 from veltrix.ops.setup.cluster_files.generator import TEMPLATES
+from veltrix.ops.setup.cluster_files.postgres import shared_settings
 
 
 def launcher_with(**patroni):
@@ -64,3 +65,9 @@ def test_only_a_primary_that_stops_its_server_announces_that_and_does_not_wait_f
     launcher["announce_and_shut_down"](ha)
     assert has_stopped.is_set()
     assert ha.state_handler.set_state.called == (is_leader and not is_paused)
+
+
+def test_new_primary_keeps_the_wal_that_a_rewound_primary_replays():
+    """That WAL begins at the last checkpoint, which is at most `max_wal_size` behind."""
+    parameters = shared_settings()["postgresql"]["parameters"]
+    assert parameters["wal_keep_size"] == parameters["max_wal_size"]
