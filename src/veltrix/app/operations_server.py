@@ -113,16 +113,11 @@ _TITLES = {404: "Not Found", 405: "Method Not Allowed", 503: "Service Unavailabl
 def _starting_response(scope: Scope) -> tuple[int, bytes, Headers]:
     """Ask the client to retry. A browser gets a page that does so by itself."""
     request_headers = dict(scope["headers"])
-    headers = [(b"retry-after", b"1"), WAITING_HEADER]
     if b"text/html" not in request_headers.get(b"accept", b""):
-        return _problem(503, "This process is starting.", headers)
-    policy = fallback_page.POLICY
-    if scope["method"] == "POST" and request_headers.get(b"sec-fetch-site") == b"same-origin":
-        policy = fallback_page.FORM_POLICY
-    else:
-        headers.append((b"refresh", b"1"))
-    headers += [(b"content-type", b"text/html"), (b"content-security-policy", policy.encode())]
-    return 503, fallback_page.html().encode(), headers
+        return _problem(503, "This process is starting.", [(b"retry-after", b"1"), WAITING_HEADER])
+    is_own_form = scope["method"] == "POST" and request_headers.get(b"sec-fetch-site") == b"same-origin"
+    page = fallback_page.response(1, repeats_form=is_own_form)
+    return page.status, page.body, [*page.headers, (b"content-type", page.content_type)]
 
 
 def _json(document: object) -> bytes:

@@ -4,7 +4,8 @@ If 5,000 registrations all started in one iteration of the asyncio event loop (a
 answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
 
 Priorities apply only to requests that have waited less than `limits.INTAKE_WAIT_MAX_S`. Overdue requests
-start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step.
+start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step. Only new visitors can be deferred
+instead: each admitted visitor sends further requests, and a process cannot answer any number of them in time.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, auto
+from math import ceil
 from operator import itemgetter
 from typing import Final
 
@@ -35,6 +37,9 @@ This is about twice the number of steps needed to serve the result pages of one 
 """
 OVERDUE_PER_STEP: Final = 100
 """Bounds the length of a step, because running requests need several steps for each database query."""
+_DEFERRALS_PER_STEP: Final = 500  # a static page costs about a fifth of a rendered one
+_RETURNS_PER_S: Final = 200
+"""How many deferred visitors return in a second: about the visits that a process with half a core serves."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
 
@@ -90,10 +95,15 @@ class _Queue:
         self._is_step_scheduled = False
         self._released_in_step = 0
         self._bypassed_in_step = 0
-        self._waiters: deque[tuple[float, asyncio.Future[None]]] = deque()  # each with its deadline
+        self._waiters: deque[tuple[float, asyncio.Future[bool]]] = deque()  # each with its time of arrival
 
-    async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
-        """Wait for this request's turn.
+    @property
+    def is_congested(self) -> bool:
+        """Whether a request has waited for half of the limit."""
+        return self._count_older_than(self._wait_max_s / 2) > 0
+
+    async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> bool:
+        """Wait for this request's turn. Return whether it may start.
 
         A request bypasses the queue if no waiting request has its `group_key`, such as an event id. A rush
         for a concert thus does not delay the only buyer for a workshop.
@@ -108,20 +118,20 @@ class _Queue:
             and self._bypassed_in_step < _BYPASSES_PER_STEP
         ):
             self._bypassed_in_step += 1
-            return
+            return True
         if queue_entry is not None:
             queue_entry.number = self.arrived
         self.arrived += 1
         if not waiting_by_group and self._released_in_step < self._per_step():
             self._released_in_step += 1
             self.departed += 1
-            return
+            return True
         loop = asyncio.get_running_loop()
         waiter = loop.create_future()
-        self._waiters.append((loop.time() + self._wait_max_s, waiter))
+        self._waiters.append((loop.time(), waiter))
         waiting_by_group[group_key] += 1
         try:
-            await waiter
+            return await waiter
         finally:
             self.departed += 1
             waiting_by_group[group_key] -= 1
@@ -140,18 +150,38 @@ class _Queue:
             self._steps_yielded = 0
             self._released_in_step = min(self._per_step(), len(waiters))
         self._is_step_scheduled = bool(waiters)
-        if not waiters:
-            return
-        loop = asyncio.get_running_loop()
-        loop.call_soon(self._next_step)
-        overdue = bisect_right(
-            waiters, loop.time(), hi=min(len(waiters), OVERDUE_PER_STEP), key=itemgetter(0)
-        )
-        self._released_in_step = max(self._released_in_step, overdue)
-        for _ in range(self._released_in_step):
-            _, waiter = waiters.popleft()
+        if waiters:
+            asyncio.get_running_loop().call_soon(self._next_step)
+            self._release()
+
+    def _release(self) -> None:
+        self._released_in_step = max(self._released_in_step, self._count_older_than(self._wait_max_s))
+        self._wake(self._released_in_step, may_start=True)
+
+    def _count_older_than(self, age_s: float, count_max: int = OVERDUE_PER_STEP) -> int:
+        arrived_by_s = asyncio.get_running_loop().time() - age_s
+        end = min(len(self._waiters), count_max)
+        return bisect_right(self._waiters, arrived_by_s, hi=end, key=itemgetter(0))
+
+    def _wake(self, count: int, *, may_start: bool) -> None:
+        for _ in range(count):
+            _, waiter = self._waiters.popleft()
             if not waiter.done():  # otherwise its task was cancelled
-                waiter.set_result(None)
+                waiter.set_result(may_start)
+
+
+class _ArrivalQueue(_Queue):
+    """The queue of new visitors, which admits only as many as the queues in `yields_to` can take.
+
+    After half of the limit, a visitor starts unless one of those queues is congested. At the limit, the
+    visitor is deferred.
+    """
+
+    def _release(self) -> None:
+        if not any(queue.is_congested for queue in self._yields_to):
+            self._released_in_step = max(self._released_in_step, self._count_older_than(self._wait_max_s / 2))
+        self._wake(self._released_in_step, may_start=True)
+        self._wake(self._count_older_than(self._wait_max_s, _DEFERRALS_PER_STEP), may_start=False)
 
 
 class Intake:
@@ -167,12 +197,13 @@ class Intake:
 
     def __init__(self) -> None:
         self.other_requests = 0  # running requests other than registrations; the HTTP server counts them
+        self._last_return_s = 0.0
         half_s = limits.INTAKE_WAIT_MAX_S / 2  # a registration waits twice
         self._parse_queue = _Queue(lambda: _PARSES_PER_START * self._starts_per_step(), wait_max_s=half_s)
         results, others = _Queue(lambda: _OTHER_REQUESTS_PER_STEP), _Queue(lambda: _OTHER_REQUESTS_PER_STEP)
         self._start_queue = _Queue(self._starts_per_step, yields_to=[results], wait_max_s=half_s)
         self._queues = {
-            Stage.ARRIVAL: _Queue(
+            Stage.ARRIVAL: _ArrivalQueue(
                 lambda: _OTHER_REQUESTS_PER_STEP,
                 yields_to=[results, self._start_queue, self._parse_queue, others],
             ),
@@ -190,11 +221,18 @@ class Intake:
         """How many registrations arrived before this one and have not started."""
         return max(0, queue_entry.number - self._start_queue.departed)
 
-    def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[None]:
-        """Wait until a request may be parsed."""
+    def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[bool]:
+        """Wait until a request may be parsed. Return False if a new visitor must come back later."""
         return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
 
-    def wait_for_turn(self, event: str, queue_entry: QueueEntry | None = None) -> Awaitable[None]:
+    def schedule_return(self) -> int:
+        """Return the seconds after which a deferred visitor should return: behind those deferred earlier."""
+        now_s = asyncio.get_running_loop().time()
+        pause_s = min(max(self._last_return_s - now_s, 0) + 1 / _RETURNS_PER_S, limits.PAGE_RETRY_MAX_S)
+        self._last_return_s = now_s + pause_s
+        return ceil(pause_s)
+
+    def wait_for_turn(self, event: str, queue_entry: QueueEntry | None = None) -> Awaitable[object]:
         """Wait until this registration may start, and set `queue_entry.number`."""
         return self._start_queue.wait(event, queue_entry)
 

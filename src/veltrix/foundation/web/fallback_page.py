@@ -1,4 +1,4 @@
-"""The static waiting page that a starting process and the load balancer send when no service can respond.
+"""The static waiting page of a starting process, an overloaded process, and the load balancer.
 
 The request has had no effect, so the page repeats it: a GET through the header `Refresh`, and a form through
 the script. Only our own forms may run the script, because a reload makes another site's form look like ours.
@@ -13,6 +13,8 @@ from html import escape
 from typing import Final
 
 from veltrix.formats.texts import DEFAULT, LANGUAGES, texts
+from veltrix.foundation.web.outage_retries import WAITING_HEADER
+from veltrix.foundation.web.requests import HttpResponse
 
 # Some browsers ask before they repeat a form, so the script reloads only once the service is back.
 _SCRIPT: Final = (
@@ -40,3 +42,16 @@ def html() -> str:
         f'<meta name="viewport" content="width=device-width"><title>{title}</title>'
         f"<main><h1>{title}</h1>{lines}</main><script>{_SCRIPT}</script></html>"
     )
+
+
+def response(pause_s: int, *, repeats_form: bool = False) -> HttpResponse:
+    """Return the page. It repeats a form as soon as the service is back, or else reloads after the pause."""
+    policy = FORM_POLICY if repeats_form else POLICY
+    headers = [
+        (b"retry-after", b"%d" % pause_s),
+        WAITING_HEADER,
+        (b"content-security-policy", policy.encode()),
+    ]
+    if not repeats_form:
+        headers.append((b"refresh", b"%d" % pause_s))
+    return HttpResponse(503, html().encode(), headers, b"text/html")

@@ -18,6 +18,7 @@ from veltrix.foundation.commands.intake import Intake, Stage
 from veltrix.foundation.commands.service_state import ServiceState
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import RandomBytes
+from veltrix.foundation.web import fallback_page
 from veltrix.foundation.web.event_streams import EventStreamResponse
 from veltrix.foundation.web.meters import Meters
 from veltrix.foundation.web.operations import Operation
@@ -48,7 +49,10 @@ _STATIC_ROUTES: Final = frozenset({"/assets/{name}", "/r/worker.js"})
 """Static file routes. They skip the intake queue: their page has already waited, and they are in memory."""
 _LANDING_ROUTES: Final = frozenset({"/e/{event}", "/e/{organizer}/{slug}", "/series/{organizer}/{name}"})
 _ORDER_PAGE: Final = "/r/{link}"
+_READS: Final = ("GET", "HEAD")
 _ABANDONED_AFTER_S: Final = 1.0
+_DROPPED: Final = HttpResponse(503, headers=[(b"retry-after", b"1")], content_type=b"text/plain")
+"""The response to a dropped request, for a client that still reads it."""
 
 
 class App:
@@ -92,11 +96,12 @@ class App:
             scope, endpoint, params = self._route(scope)
             operation = endpoint.operations.get(scope["method"])
             is_non_order = operation is None or not operation.queued
-            await self._wait_in_intake_queue(scope, endpoint.path, params, is_non_order=is_non_order)
-            if CLIENT_CLOSED in server_scope and _is_abandoned(scope, now() - began_s):
-                await _ask_to_retry(send)
-                return
+            may_start = await self._wait_for_intake(scope, endpoint.path, params, is_non_order=is_non_order)
             request = self._new_request(scope, receive, params)
+            if not may_start or (CLIENT_CLOSED in server_scope and _is_abandoned(scope, now() - began_s)):
+                refusal = _DROPPED if may_start else self._defer(request, endpoint.path, now() - began_s)
+                await refusal.send(request, send)
+                return
             response: Sendable
             method = "other" if operation is None else request.method
             self._intake.other_requests += is_non_order
@@ -149,6 +154,15 @@ class App:
         bind({"trace_id": request.trace_id})
         return request
 
+    def _defer(self, request: HttpRequest, route: str, waited_s: float) -> HttpResponse:
+        """Return the static waiting page. Rendering the styled one would cost more than the event's page."""
+        pause_s = self._intake.schedule_return()
+        response = fallback_page.response(pause_s)
+        self._meters.page_sent("waiting")
+        self._meters.page_waited(pause_s)
+        self._meters.answered(route, request.method, response.status, waited_s)
+        return response
+
     def _finish(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
         """Record page metrics, and adapt the response to the deployment's URL prefix and to dialogs."""
         if response.content_type.startswith(b"text/html"):
@@ -184,15 +198,15 @@ class App:
         self._meters.answered(operation.path, "GET", status, 0.0)
         return self._random_bytes.token(16).hex().encode()
 
-    async def _wait_in_intake_queue(
+    async def _wait_for_intake(
         self, scope: Scope, route: str, params: Mapping[str, str], *, is_non_order: bool
-    ) -> None:
-        """Wait for the request's turn, unless it is for a static file."""
-        if route not in _STATIC_ROUTES:
-            event = scope["path"] if route in _LANDING_ROUTES else params.get("event", "")
-            await self._intake.wait_to_be_read(
-                _stage(scope, route) if is_non_order else Stage.ORDER, route, event
-            )
+    ) -> bool:
+        """Wait for the request's turn, unless it is for a static file. Return whether it may start."""
+        if route in _STATIC_ROUTES:
+            return True
+        event = scope["path"] if route in _LANDING_ROUTES else params.get("event", "")
+        stage = _stage(scope, route) if is_non_order else Stage.ORDER
+        return await self._intake.wait_to_be_read(stage, route, event)
 
     def _route(self, scope: Scope) -> tuple[Scope, Route, Mapping[str, str]]:
         """Route a request. Returns the scope with a normalized path (public prefix removed, mangled URL
@@ -268,20 +282,14 @@ def _is_abandoned(scope: Scope, waited_s: float) -> bool:
 
     Some clients close their sending side and still read the response, so only a read that was queued counts.
     """
-    return scope["method"] in ("GET", "HEAD") and waited_s >= _ABANDONED_AFTER_S
-
-
-async def _ask_to_retry(send: Send) -> None:
-    """End a dropped request, for a client that still reads the response."""
-    await send({"type": "http.response.start", "status": 503, "headers": [(b"retry-after", b"1")]})
-    await send({"type": "http.response.body", "body": b""})
+    return scope["method"] in _READS and waited_s >= _ABANDONED_AFTER_S
 
 
 def _stage(scope: Scope, route: str) -> Stage:
     """Return the intake stage of a request that is not an order. A page reload is not a new arrival."""
     if route == _ORDER_PAGE:
         return Stage.RESULT
-    if route not in _LANDING_ROUTES or scope["method"] == "POST" or b"step=" in scope["query_string"]:
+    if route not in _LANDING_ROUTES or scope["method"] not in _READS or b"step=" in scope["query_string"]:
         return Stage.OTHER
     return Stage.OTHER if b"if-none-match" in dict(scope["headers"]) else Stage.ARRIVAL
 

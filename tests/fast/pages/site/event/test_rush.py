@@ -18,6 +18,7 @@ import pytest
 from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.domain import limits
 from veltrix.foundation.commands.intake import Intake, Stage
+from veltrix.foundation.web import fallback_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.site.event.queue_page import QueuedRegistrationOperations
 
@@ -162,3 +163,20 @@ async def test_seat_polls_read_the_event_once_a_second(monkeypatch):
         await post_order(platform, event, "Ada")
         await asyncio.sleep(limits.CHECKOUT_VIEW_FRESH_S)
         assert (await platform.public.get(f"/seats/{event}")).json()["pools"][0]["free"] == 2
+
+
+async def test_visitor_who_cannot_be_served_in_time_gets_a_page_that_reloads_itself():
+    async with running_platform() as platform:
+        path = f"/e/{await platform.open_event()}"
+        visits = asyncio.gather(*(platform.public.get(path, follow_redirects=True) for _ in range(400)))
+        for _ in range(3):
+            await asyncio.sleep(0)
+        asyncio.get_running_loop().skip(limits.INTAKE_WAIT_MAX_S)
+        responses = await visits
+        assert {response.status_code for response in responses} == {200, 503}
+        page = next(response for response in responses if response.status_code == 503)
+        assert (
+            page.headers["refresh"] == page.headers["retry-after"] == page.headers["veltrix-waiting"] == "1"
+        )
+        assert page.headers["cache-control"] == "no-store"
+        assert page.text == fallback_page.html()
