@@ -204,13 +204,13 @@ bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every 
 	@$(BIN)/veltrix demo
 	@$(BIN)/python -m benchmarks $(if $(ALL),,$(README_FIGURES))
 
-# FAULTS="nothing processing-stop" selects faults, and RATE=8 fixes the load. HOSTS=3 needs strace.
+# FAULTS="nothing processing-stop" selects faults, and RATE=50 fixes the browsers a second. HOSTS=3 needs strace.
 MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-leader-kill postgres-primary-kill \
 	postgres-node-kill etcd-leader-kill everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
 REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --events 2 --allow-slow \
-	--rate $(or $(RATE),16 --fit-rate) --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
+	--rate 8 --browsers $(or $(RATE),100 --fit-rate) --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
 # These are also measured without early failover.
 LEASE_FAULTS = $(filter $(or $(FAULTS),%),postgres-node-kill $(if $(filter-out 0,$(HOSTS)),host-cut))
 rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)

@@ -12,6 +12,7 @@ from veltrix.lab.cluster.plan import Profile, make_plan
         ("--over 5", "need --rush"),
         ("--rush 9 --markdown table.md", "--rush excludes"),
         ("--rush 9 --rate 5", "--rush excludes"),
+        ("--rush 9 --browsers 5", "--rush excludes"),
         ("--rush 9 --fault etcd-down", "a rush supports only"),
         ("--rush 9 --fault processing-kill", "needs a successor"),
     ],

@@ -34,6 +34,7 @@ from veltrix.lab.rehearsal.measures import (
     longest_stall,
     read_sample,
 )
+from veltrix.lab.rehearsal.rehearse import Rehearsal
 from veltrix.lab.rehearsal.report import BEGIN_MARKER, CHECKS, END_MARKER, Result
 from veltrix.ops.setup.cluster_files.topology import Kind
 
@@ -192,8 +193,24 @@ def test_verdict_is_fail_for_violations_and_slow_for_missed_goals():
     assert report.as_json([PASSING_RESULT, replace(PASSING_RESULT, deciding_s=9.0)])["verdict"] == "FAIL"
 
 
+def test_with_a_limit_for_the_wait_no_other_time_decides():
+    limited = replace(PASSING_RESULT, wait_limit_s=5.0, deciding_s=4.0, after_recovery_s=9.0)
+    assert replace(limited, longest_wait_s=5.0).verdict == "PASS"
+    assert replace(limited, longest_wait_s=5.1, deciding_s=0.0, after_recovery_s=0.0).verdict == "SLOW"
+
+
+def test_additional_browsers_order_free_tickets():
+    control = FAULTS_BY_NAME["nothing"]
+    assert Rehearsal(rate_per_s=40).browser_rates(control) == [2.5, 2.5]
+    assert Rehearsal(rate_per_s=40, browsers_per_s=100).browser_rates(control) == [97.5, 2.5]
+    assert Rehearsal(rate_per_s=40, browsers_per_s=100).scaled(0.5).browser_rates(control) == [48.75, 1.25]
+
+
 def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
-    results = [replace(PASSING_RESULT, deciding_s=seconds, victims=("a",)) for seconds in (1.0, 4.0, 2.0)]
+    measured = replace(PASSING_RESULT, victims=("a",), journeys=9, browsers_per_s=100, api_clients_per_s=8)
+    results = [
+        replace(measured, deciding_s=seconds, longest_wait_s=seconds + 1) for seconds in (1.0, 4.0, 2.0)
+    ]
     for result in results:
         report.append_result(tmp_path / "kept", result)
     assert report.read_results(tmp_path / "kept") == results
@@ -206,8 +223,8 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
     text = page.read_text(encoding="utf-8")
     assert text.startswith("before\n")
     assert text.endswith("\nafter\n")
-    assert "| The process that decides the events is killed | 3 | 4.0 |" in text
-    assert "| SLOW |" in text
+    assert "| The process that decides the events is killed | off | 100 | 8 | 3 | 5.0 |" in text
+    assert "| deciding 3, catching up 5 | SLOW (deciding 4.0) |" in text
     assert "| FAIL |" in report.markdown([*results, replace(PASSING_RESULT, audit="FAIL")], "here")
     assert "former" not in text
     report.write_markdown(tmp_path / "new.md", "alone")
@@ -216,9 +233,10 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
 
 def test_each_setting_of_early_failover_has_its_own_row_and_plans_count_on_the_lease(tmp_path):
     lease = replace(PASSING_RESULT, fault="postgres-node-kill", deciding_s=22.0)
-    early = replace(lease, deciding_s=3.0, has_early_failover=True, cpu_pressure=0.25)
-    rows = report.group_by_fault([lease, early, replace(early, cpu_pressure=0.4)])
-    assert [(row.pause_s, *row.condition_cells()) for row in rows] == [(3, "on", "40%"), (22, "off", "-")]
+    early = replace(lease, deciding_s=3.0, has_early_failover=True, wait_limit_s=5.0)
+    rows = report.group_by_fault([lease, early, early])
+    assert [(row.cells()[0], len(row.results)) for row in rows] == [("on", 2), ("off", 1)]
+    assert rows[0].cells()[-1] == "5"
     report.append_result(tmp_path / report.RESULTS_FILE, early)
     assert not read_recovery_times(tmp_path).is_node_rehearsed
     report.append_result(tmp_path / report.RESULTS_FILE, lease)

@@ -48,7 +48,18 @@ ClusterProfile = Annotated[
     ProfileName | None, typer.Option(help="Profile of the cluster.  [default: ha]", show_default=False)
 ]
 Repeat = Annotated[int, typer.Option(metavar="N", min=1, help="Repetitions of each fault.")]
-Rate = Annotated[float, typer.Option(metavar="R", min=1.0, help="People per second, over all events.")]
+Rate = Annotated[float, typer.Option(metavar="R", min=1.0, help="API clients per second, over all events.")]
+BrowserRate = Annotated[
+    float,
+    typer.Option(
+        "--browsers",
+        metavar="R",
+        min=0.0,
+        max=1000.0,
+        help="Browsers per second.  [default and minimum: an eighth of --rate]",
+        show_default=False,
+    ),
+]
 Events = Annotated[int, typer.Option(metavar="N", min=1, max=50, help="Number of events under load.")]
 Hosts = Annotated[
     int, typer.Option(min=0, max=9, help="Test hosts, for network faults (root, Linux); 3 fits `ha`.")
@@ -71,7 +82,7 @@ Remark = Annotated[str, typer.Option(metavar="TEXT", help="Note on hardware and 
 FitRate = Annotated[
     bool,
     typer.Option(
-        "--fit-rate", help="Warm up, and halve the rate up to twice if buyers wait without a fault."
+        "--fit-rate", help="Warm up, and halve the load up to twice if buyers wait without a fault."
     ),
 ]
 AllowSlow = Annotated[bool, typer.Option("--allow-slow", help="Report missed time goals, but exit with 0.")]
@@ -104,6 +115,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     profile: ClusterProfile = None,
     hosts: Hosts = 0,
     rate: Rate = _RATE_PER_S,
+    browsers: BrowserRate = 0.0,
     fit_rate: FitRate = False,
     allow_slow: AllowSlow = False,
     events: Events = _EVENTS,
@@ -130,7 +142,8 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     from veltrix.lab.rehearsal.rush import Rush
 
     with cluster_errors_as_failures():
-        is_steady = bool(markdown or remark or more or fit_rate) or (rate, events) != (_RATE_PER_S, _EVENTS)
+        rehearsal = Rehearsal(rate_per_s=rate, browsers_per_s=browsers, events=events)
+        is_steady = bool(markdown or remark or more or fit_rate) or rehearsal != Rehearsal()
         _check_options(fault or [], rush=rush, needs_rush=bool(over or pay), is_steady=is_steady)
         cluster = _open_cluster(directory.resolve(), profile, hosts, processing)
         cluster = switch_early_failover(cluster, early_failover or (rush > 0 and cluster.plan.under_patroni))
@@ -142,7 +155,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         results = report.read_results(results_file) if more else []
         if not more:
             results_file.unlink(missing_ok=True)
-        faults, rehearsal = _select_faults(fault or [], cluster), Rehearsal(rate_per_s=rate, events=events)
+        faults = _select_faults(fault or [], cluster)
 
         def record_result(result: Result) -> None:
             results.append(result)
@@ -150,19 +163,19 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
             if not as_json:
                 report.print_result(result, console())
 
-        rate = run_and_clean_up(
+        run_and_clean_up(
             _run_faults(cluster, faults, repeat, rehearsal, record_result, fit_rate=fit_rate),
             clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
         )
-    table = report.markdown(results, remark or _describe_setup(cluster, rate))
+    table = report.markdown(results, remark or _describe_setup(cluster))
     report.write_markdown(markdown or cluster.directory / "rehearsed.md", table)
     _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
 
 
-def _describe_setup(cluster: LocalCluster, rate_per_s: float) -> str:
+def _describe_setup(cluster: LocalCluster) -> str:
     plan = cluster.plan
     machines = f"{len(plan.hosts)} simulated hosts" if plan.hosts else "one machine"
-    return f"{machines}, with the profile `{plan.profile}` and {rate_per_s:g} buyers a second"
+    return f"{machines}, with the profile `{plan.profile}`"
 
 
 def _rehearse_rush(
@@ -212,14 +225,14 @@ async def _run_faults(
     on_result: Callable[[Result], None],
     *,
     fit_rate: bool,
-) -> float:
-    """Rehearse the faults, and return the rate of the load."""
+) -> None:
     from dataclasses import replace
     from functools import partial
     from itertools import product
 
     from veltrix.app.process import raise_file_limit
     from veltrix.lab.cluster.local import ClusterError
+    from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
     from veltrix.lab.rehearsal.rehearse import failed_rehearsal, fit_to_machine, rehearse, warm_up
     from veltrix.lab.rehearsal.stage import set_up_stage
 
@@ -230,9 +243,8 @@ async def _run_faults(
             rehearsal = await fit_to_machine(stage, rehearsal, partial(_print_step, "load"))
         else:
             await warm_up(stage, rehearsal, partial(_print_step, "load"))
-        _print_step(
-            "load", f"{rehearsal.rate_per_s:g} people a second through the API, and browsers beside them"
-        )
+        browsers_per_s = sum(rehearsal.browser_rates(FAULTS_BY_NAME["nothing"]))
+        _print_step("load", f"{browsers_per_s:g} browsers and {rehearsal.rate_per_s:g} API clients a second")
         for repetition, fault in product(range(1, repeat + 1), faults):
             report_step = partial(_print_step, f"{fault.name} ({repetition} of {repeat})")
             try:
@@ -240,7 +252,6 @@ async def _run_faults(
             except ClusterError as error:
                 result = failed_rehearsal(fault, error)
             on_result(replace(result, has_early_failover=cluster.plan.has_early_failover))
-    return rehearsal.rate_per_s
 
 
 def _print_step(title: str, text: str) -> None:
@@ -265,7 +276,7 @@ def _check_options(names: Sequence[str], *, rush: int, needs_rush: bool, is_stea
         raise typer.BadParameter("--over and --pay need --rush")
     if is_steady and rush:
         raise typer.BadParameter(
-            "--rush excludes --rate, --fit-rate, --events, --more, --markdown and --remark"
+            "--rush excludes --rate, --browsers, --fit-rate, --events, --more, --markdown and --remark"
         )
     if rush and not set(names) <= set(FAULTS):
         raise typer.BadParameter(f"a rush supports only the faults {', '.join(FAULTS)}")

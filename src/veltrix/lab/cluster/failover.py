@@ -15,8 +15,11 @@ from veltrix.lab.cluster.local import READY_S, ClusterError, LocalCluster
 from veltrix.ports.errors import PortError
 
 
-async def arm(cluster: LocalCluster) -> None:
-    """Skip the ten minutes after an early election, and wait until the watchers would act."""
+async def arm(cluster: LocalCluster, *, keeps_suspension: bool = False) -> None:
+    """Skip the ten minutes after an early election, and wait until the watchers would act.
+
+    With `keeps_suspension`, only wait until the primary has both standbys again.
+    """
     etcd = EtcdClient(etcd_settings(cluster.launcher.config()))
     is_ready = False
     try:
@@ -24,7 +27,9 @@ async def arm(cluster: LocalCluster) -> None:
             while not is_ready:
                 with suppress(PortError):
                     state = await read_state(etcd)
-                    if is_steady(state):
+                    if keeps_suspension:
+                        is_ready = is_steady(state)
+                    elif is_steady(state):
                         same_leader = changed_at(LEADER, state[LEADER].mod_revision)
                         await etcd.run(etcd.txn, [same_leader], [delete(RELEASE)])
                         is_ready = is_armed(state)

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from veltrix.lab.cluster.local import ClusterError, LocalCluster
+from veltrix.lab.cluster.local import READY_S, ClusterError, LocalCluster
 from veltrix.lab.cluster.network import Direction
 from veltrix.lab.cluster.probes import connect, kafka_admin
 from veltrix.lab.rehearsal.measures import OffsetWatcher
@@ -33,6 +33,8 @@ _LEADER_PROBES: Final = 5
 _LEADER_MOVE_TIMEOUT_S: Final = 30.0
 _FSYNC_DELAY_MS: Final = 50
 _PACKET_DELAY_MS: Final = 10
+WAIT_LIMIT_S: Final = 5.0
+"""The longest that a buyer should wait during a single fault, if early failover is on."""
 
 
 class Measure(StrEnum):
@@ -98,7 +100,7 @@ class Fault:
     description: str
     measure: Measure
     goal_s: float | None
-    """The limit for the time that `measure` names."""
+    """The limit for the time that `measure` names. It applies unless `WAIT_LIMIT_S` does."""
     duration_s: float
     inject: Callable[[FaultContext], None]
     heal: Callable[[FaultContext], None]
@@ -116,6 +118,10 @@ class Fault:
     """Whether the cluster cannot fail over, and so recovers only when the fault ends."""
     is_total_outage: bool = False
     """Whether no process can serve a page, in which case no browsers are simulated."""
+    is_single: bool = True
+    """Whether one node or host fails in a healthy cluster."""
+    follows_failover: bool = False
+    """Whether the fault strikes soon after a failover, while early failover is suspended."""
 
 
 def partition_leaders(cluster: LocalCluster, partitions: Sequence[int]) -> list[int]:
@@ -199,6 +205,16 @@ def _kill_postmaster(context: FaultContext) -> None:
 
 def _kill_primary(context: FaultContext) -> None:
     context.kill(context.leader(Kind.POSTGRES))
+
+
+def _replace_primary(context: FaultContext) -> None:
+    """Kill the primary's node, and wait for its successor."""
+    context.cluster.kill([context.leader(Kind.POSTGRES)])
+    deadline_s = time.monotonic() + READY_S
+    while context.cluster.leader_of(Kind.POSTGRES) is None:
+        if time.monotonic() > deadline_s:
+            raise ClusterError("no standby became the primary")
+        time.sleep(1.0)
 
 
 def _kill_etcd_leader(context: FaultContext) -> None:
@@ -408,6 +424,20 @@ FAULTS: Final[tuple[Fault, ...]] = (
         inject=_kill_etcd_leader_and_decider,
         heal=_start_again,
         needs_ha=True,
+        is_single=False,
+    ),
+    Fault(
+        "postgres-node-kill-again",
+        "The next PostgreSQL primary and its Patroni are killed within ten minutes",
+        Measure.DECIDING,
+        goal_s=22.0,
+        duration_s=30.0,
+        inject=_kill_primary,
+        heal=_start_again,
+        prepare=_replace_primary,
+        needs_ha=True,
+        is_single=False,
+        follows_failover=True,
     ),
     Fault(
         "etcd-down",
@@ -417,6 +447,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         duration_s=30.0,
         inject=_kill_etcd,
         heal=_start_again,
+        is_single=False,
     ),
     Fault(
         "disk-slow",
@@ -487,6 +518,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         duration_s=30.0,
         inject=_kill_processing,
         heal=_start_again,
+        is_single=False,
     ),
     Fault(
         "processing-long-down",
@@ -497,6 +529,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         inject=_kill_processing,
         heal=_start_again,
         with_buyers=True,
+        is_single=False,
     ),
     Fault(
         "provider-down",
@@ -508,6 +541,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         heal=_set_provider(is_down=False),
         with_buyers=True,
         recovers_only_when_healed=True,
+        is_single=False,
     ),
     Fault(
         "everything-kill",
@@ -518,6 +552,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         inject=_kill_everything,
         heal=_start_everything,
         is_total_outage=True,
+        is_single=False,
     ),
 )
 FAULTS_BY_NAME: Final = {fault.name: fault for fault in FAULTS}

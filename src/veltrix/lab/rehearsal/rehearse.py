@@ -1,9 +1,9 @@
 """`veltrix cluster rehearse`: injects a fault into a local cluster under load, and measures the recovery.
 
 API clients register at a fixed rate, as in `veltrix load`, for several events so that several log partitions
-are busy. They retry unanswered requests with the same idempotency key. Simulated browsers add an eighth of
-that rate, half of it for a paid event. At the end, every client must have received a response and a mail, and
-the responses, the exported registrations and the command log must agree.
+are busy. They retry unanswered requests with the same idempotency key. Simulated browsers order free
+tickets, and a few pay online. At the end, every client must have received a response and a mail, and the
+responses, the exported registrations and the command log must agree.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.buyers import Buyers
 from veltrix.lab.rehearsal.commands import audit
 from veltrix.lab.rehearsal.cpu_pressure import CpuPressure
-from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, Fault, FaultContext, Measure
+from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, WAIT_LIMIT_S, Fault, FaultContext, Measure
 from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
 from veltrix.lab.rehearsal.interruptions import StatusCallback, in_thread
 from veltrix.lab.rehearsal.journeys import browse, fit_rate, longest_wait_s, open_paid_event, wait_after_s
@@ -59,18 +59,30 @@ _REQUEST_MIX: Final = Mix(impatient=0.35)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rehearsal:
-    """The load of a rehearsal: `rate_per_s` people per second, spread over `events` events.
+    """The load of a rehearsal: browsers, and `rate_per_s` API clients per second over `events` events.
 
     The load starts `warm_up_s` before the fault and ends `cool_down_s` after healing.
     """
 
     rate_per_s: float = 40.0
+    browsers_per_s: float = 0.0
+    """The rate of browsers, if it exceeds an eighth of `rate_per_s`. The additional browsers do not pay."""
     events: int = 6
     warm_up_s: float = 5.0
     cool_down_s: float = 5.0
     fault_duration_factor: float = 1.0
     """The factor by which the fault's standard duration is multiplied."""
     seed: int = 1
+
+    def scaled(self, factor: float) -> Rehearsal:
+        return replace(self, rate_per_s=self.rate_per_s * factor, browsers_per_s=self.browsers_per_s * factor)
+
+    def browser_rates(self, fault: Fault) -> list[float]:
+        """Return the rates of the browsers that order free tickets, and of those that pay."""
+        if fault.is_total_outage:
+            return []
+        usual_per_s = max(self.rate_per_s * _BROWSER_SHARE, 0 if fault.with_buyers else _BROWSERS_MIN_PER_S)
+        return [max(self.browsers_per_s, usual_per_s) - usual_per_s / 2, usual_per_s / 2]
 
 
 @dataclass(slots=True)
@@ -98,19 +110,22 @@ class _StartCounter:
 async def warm_up(stage: Stage, rehearsal: Rehearsal, report_status: StatusCallback) -> None:
     """Run the load without a fault, so that the first measurement does not include the cluster's start."""
     report_status("Warming up")
-    for rate_per_s in (rehearsal.rate_per_s / 2, rehearsal.rate_per_s):
-        await _trial(stage, rehearsal, rate_per_s)
+    for load in (rehearsal.scaled(0.5), rehearsal):
+        await _trial(stage, load)
 
 
 async def fit_to_machine(stage: Stage, rehearsal: Rehearsal, report_status: StatusCallback) -> Rehearsal:
-    """Warm the cluster up, and return the rehearsal with a rate that this machine holds."""
-    trial = partial(_trial, stage, rehearsal)
-    return replace(rehearsal, rate_per_s=await fit_rate(rehearsal.rate_per_s, trial, report_status))
+    """Warm the cluster up, and return the rehearsal with a load that this machine holds."""
+    highest_per_s = rehearsal.browsers_per_s or rehearsal.rate_per_s
+    held_per_s = await fit_rate(
+        highest_per_s, lambda per_s: _trial(stage, rehearsal.scaled(per_s / highest_per_s)), report_status
+    )
+    return rehearsal.scaled(held_per_s / highest_per_s)
 
 
-async def _trial(stage: Stage, rehearsal: Rehearsal, rate_per_s: float) -> float:
+async def _trial(stage: Stage, rehearsal: Rehearsal) -> float:
     """Run a short load without a fault, and return the longest wait."""
-    short = replace(rehearsal, rate_per_s=rate_per_s, warm_up_s=0, cool_down_s=0)
+    short = replace(rehearsal, warm_up_s=0, cool_down_s=0)
     loads, browser_loads = await _start_loads(stage, FAULTS_BY_NAME["nothing"], short, _StartCounter())
     await asyncio.gather(*loads, *browser_loads)
     return max(longest_wait_s(load.result().visits) for load in browser_loads)
@@ -124,18 +139,21 @@ async def rehearse(
     report_status("waiting until all is ready")
     await wait_until_ready(cluster)
     context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.nodes_of(Kind.PROCESSING)), stage.provider)
+    is_early = cluster.plan.has_early_failover
+    if is_early and fault.follows_failover:
+        await arm(cluster)
     if fault.prepare is not None:
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
         await wait_until_ready(cluster)
-    if cluster.plan.has_early_failover:
-        await arm(cluster)
+    if is_early:
+        await arm(cluster, keeps_suspension=fault.follows_failover)
     fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)
     buyers = None
     try:
         if fault.with_buyers:
             report_status("selling the first tickets")
-            rehearsal = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _RATE_FACTOR_WITH_BUYERS)
+            rehearsal = rehearsal.scaled(_RATE_FACTOR_WITH_BUYERS)
             buyers = Buyers(stage.shop(fault.duration_s + PATIENCE_S), stage.provider)
             await buyers.prepare()
         with context.slowdowns:
@@ -193,7 +211,13 @@ async def _rehearse_under_load(
     report_status("auditing")
     audit_report = await asyncio.to_thread(audit, cluster)
     result = _evaluate(fault, context, timeline, reports, browser_reports, audit_report)
-    result = replace(result, cpu_pressure=cpu_pressure)
+    result = replace(
+        result,
+        cpu_pressure=cpu_pressure,
+        api_clients_per_s=rehearsal.rate_per_s,
+        browsers_per_s=sum(rehearsal.browser_rates(fault)),
+        wait_limit_s=WAIT_LIMIT_S if cluster.plan.has_early_failover and fault.is_single else None,
+    )
     return result if buyers is None else _with_payments(result, buyers, timeline, money_violations)
 
 
@@ -201,17 +225,14 @@ async def _start_loads(
     stage: Stage, fault: Fault, rehearsal: Rehearsal, started: _StartCounter
 ) -> tuple[list[asyncio.Task[LoadReport]], list[asyncio.Task[BrowserReport]]]:
     """Start the API clients and the browsers."""
-    events = [] if fault.is_total_outage else [None, await open_paid_event(stage)]
-    browsers_per_s = max(
-        rehearsal.rate_per_s * _BROWSER_SHARE, 0 if fault.with_buyers else _BROWSERS_MIN_PER_S
-    )
-    browsing = replace(rehearsal, rate_per_s=browsers_per_s, events=2)
+    browsing = [replace(rehearsal, rate_per_s=per_s, events=1) for per_s in rehearsal.browser_rates(fault)]
+    events = [None, await open_paid_event(stage)] if browsing else []
     loads = [
         asyncio.create_task(execute(options, started)) for options in _load_options(stage, fault, rehearsal)
     ]
     browser_loads = [
-        asyncio.create_task(browse(stage, options, event, started))
-        for options, event in zip(_load_options(stage, fault, browsing), events, strict=False)
+        asyncio.create_task(browse(stage, next(_load_options(stage, fault, browsers)), event, started))
+        for browsers, event in zip(browsing, events, strict=True)
     ]
     return loads, browser_loads
 

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import json
 import textwrap
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
-from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,9 +24,9 @@ from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, Measure
 RESULTS_FILE: Final = "rehearsed.jsonl"
 MONEY_CHECK: Final = "wrong money"
 NO_TICKET_CHECK: Final = "without a ticket"
-_USER_VISIBLE_CHECKS: Final = ("error pages", "lost")
 CHECKS: Final = (
-    *_USER_VISIBLE_CHECKS,
+    "error pages",
+    "lost",
     "doubled",
     "out of order",
     "oversold",
@@ -40,6 +39,17 @@ CHECKS: Final = (
 )
 """The names of the checks."""
 _AFTER_RECOVERY_GOAL_S: Final = 5.0
+_WAIT: Final = "wait"
+_COLUMNS: Final = (
+    "fault",
+    "early failover",
+    "browsers/s",
+    "API/s",
+    "runs",
+    "longest wait",
+    "limit",
+    "verdict",
+)
 VERDICT_STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
 BEGIN_MARKER: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
 END_MARKER: Final = "<!-- end of rehearsed -->"
@@ -53,7 +63,11 @@ class Result:
     measure: str
     """The `Measure` that selects which time is compared with `goal_s`."""
     goal_s: float | None
+    wait_limit_s: float | None = None
+    """The limit for `longest_wait_s`. If it is set, it alone decides whether the cluster was in time."""
     has_early_failover: bool = False
+    api_clients_per_s: float = 0.0
+    browsers_per_s: float = 0.0
     cpu_pressure: float | None = None
     """The share of the fault's duration in which a process waited for a core."""
     deciding_s: float = 0.0
@@ -114,15 +128,23 @@ class Result:
         return not self.error and not any(self.checks.values()) and self.audit == "PASS" and self.fenced
 
     @property
-    def in_time(self) -> bool:
-        """Whether the cluster recovered in time, and waiting browser users saw their results soon after.
+    def limited_times(self) -> dict[str, tuple[float, float]]:
+        """The times that decide the verdict, each with its limit.
 
-        The second condition is waived for outages of several minutes (recognizable by `buyers > 0`), because
-        the retry backoff grows beyond that goal.
+        After an outage of several minutes (`buyers > 0`), the retry backoff is too long for a limit.
         """
-        has_recovered = self.goal_s is None or self.pause_s <= self.goal_s
-        has_served = self.buyers > 0 or self.after_recovery_s <= _AFTER_RECOVERY_GOAL_S
-        return not self.error and has_recovered and has_served
+        if self.wait_limit_s is not None:
+            return {_WAIT: (self.longest_wait_s, self.wait_limit_s)}
+        times = {}
+        if self.goal_s is not None:
+            times[self.measure] = self.pause_s, self.goal_s
+        if not self.buyers:
+            times["catching up"] = self.after_recovery_s, _AFTER_RECOVERY_GOAL_S
+        return times
+
+    @property
+    def in_time(self) -> bool:
+        return not self.error and all(took_s <= limit_s for took_s, limit_s in self.limited_times.values())
 
     @property
     def verdict(self) -> str:
@@ -134,39 +156,41 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """All results of one fault, with one setting of early failover."""
+    """All results of one fault, with one load and one setting of early failover."""
 
-    fault: str
-    has_early_failover: bool
     results: Sequence[Result]
 
-    @property
-    def pause_s(self) -> float:
-        """The worst `pause_s` of the results."""
-        return max(result.pause_s for result in self.results)
-
-    def user_impact_cells(self) -> list[str]:
-        """Return error pages, lost orders, the longest wait for a ticket, and the longest after recovery."""
-        error_pages, lost = (str(self.count(check)) for check in _USER_VISIBLE_CHECKS)
-        if not any(result.journeys for result in self.results):
-            return ["-", lost, "-", "-"]
+    def cells(self) -> list[str]:
+        """Return the cells between the fault and the verdict."""
+        first = self.results[0]
         longest_s = max(result.longest_wait_s for result in self.results)
-        after_s = max(result.after_recovery_s for result in self.results)
-        return [error_pages, lost, f"{longest_s:.1f}", f"{after_s:.1f}"]
-
-    def condition_cells(self) -> list[str]:
-        """Return the setting of early failover, and the highest CPU pressure."""
-        pressures = [result.cpu_pressure for result in self.results if result.cpu_pressure is not None]
-        return ["on" if self.has_early_failover else "off", f"{max(pressures):.0%}" if pressures else "-"]
-
-    def count(self, check: str) -> int:
-        """Return the number of violations found by a check."""
-        return sum(result.checks.get(check, 0) for result in self.results)
+        limits = [
+            f"{limit_s:g}" if name == _WAIT else f"{name} {limit_s:g}"
+            for name, (_, limit_s) in first.limited_times.items()
+        ]
+        return [
+            "on" if first.has_early_failover else "off",
+            f"{first.browsers_per_s:g}",
+            f"{first.api_clients_per_s:g}",
+            str(len(self.results)),
+            f"{longest_s:.1f}" if first.journeys else "-",
+            ", ".join(limits),
+        ]
 
     @property
-    def violations(self) -> str:
-        """Return the checks that failed, each with its count."""
-        return ", ".join(f"{self.count(name)} {name}" for name in CHECKS if self.count(name))
+    def remarks(self) -> list[str]:
+        """The failed checks with their counts, and the times besides the wait that exceed their limits."""
+        violations: Counter[str] = Counter()
+        late_s: dict[str, float] = {}
+        for result in self.results:
+            violations.update(result.checks)
+            for name, (took_s, limit_s) in result.limited_times.items():
+                if name != _WAIT and took_s > late_s.get(name, limit_s):
+                    late_s[name] = took_s
+        return [
+            *(f"{count} {name}" for name, count in violations.items() if count),
+            *(f"{name} {took_s:.1f}" for name, took_s in late_s.items()),
+        ]
 
     @property
     def verdict(self) -> str:
@@ -176,11 +200,13 @@ class Row:
 
 
 def group_by_fault(results: Iterable[Result]) -> list[Row]:
-    """Group results by fault and setting, in the order of the faults."""
+    """Group results into rows. Rows with the same load stay together, in the order of the faults."""
+    order = list(FAULTS_BY_NAME)
     groups = defaultdict(list)
     for result in results:
-        groups[result.fault, result.has_early_failover].append(result)
-    return [Row(*key, groups[key]) for key in product(FAULTS_BY_NAME, (True, False)) if key in groups]
+        load = -result.api_clients_per_s, -result.browsers_per_s
+        groups[*load, order.index(result.fault), not result.has_early_failover].append(result)
+    return [Row(groups[key]) for key in sorted(groups)]
 
 
 def print_result(result: Result, console: Console) -> None:
@@ -199,6 +225,8 @@ def print_result(result: Result, console: Console) -> None:
             f"; {result.journeys} browsers, {result.checks['error pages']} error pages, longest wait "
             f"{result.longest_wait_s:.1f} s, {result.after_recovery_s:.1f} s after recovery"
         )
+    if result.cpu_pressure is not None:
+        text.append(f"; CPU pressure {result.cpu_pressure:.0%}")
     if result.buyers:
         text.append(f"; money of {result.buyers} buyers checked {result.settled_after_s:.0f} s after healing")
     console.print(text, soft_wrap=True)
@@ -207,55 +235,39 @@ def print_result(result: Result, console: Console) -> None:
 
 
 def print_table(results: Sequence[Result], console: Console) -> None:
-    """Print a table with each fault's worst times and its impact on browser users."""
+    """Print a table with a buyer's longest wait under each fault."""
     table = Table(box=SIMPLE_HEAD, padding=0, show_edge=False)
-    table.add_column("fault", overflow="fold")
-    impact = ("error\npages", "lost", "max\nwait", "after\nrecovery")
-    for name in ("n", "took", "goal", *impact, "early", "CPU", "verdict"):
-        table.add_column(name, justify="right", no_wrap=True)
+    table.add_column(_COLUMNS[0], overflow="fold")
+    for name in _COLUMNS[1:]:
+        table.add_column(name.replace(" ", "\n"), justify="right", no_wrap=name != "limit")
     rows = group_by_fault(results)
     for row in rows:
-        goal_s = FAULTS_BY_NAME[row.fault].goal_s
-        table.add_row(
-            row.fault,
-            str(len(row.results)),
-            f"{row.pause_s:.1f}",
-            "" if goal_s is None else f"{goal_s:g}",
-            *row.user_impact_cells(),
-            *row.condition_cells(),
-            Text(row.verdict, style=VERDICT_STYLES[row.verdict]),
-        )
+        verdict = Text(row.verdict, style=VERDICT_STYLES[row.verdict])
+        table.add_row(row.results[0].fault, *row.cells(), verdict)
     console.print(table)
-    console.print("Times are in seconds, and the worst of each fault.")
-    console.print("early: early failover. CPU: the time in which processes waited for a core.")
+    console.print("Times are in seconds, and the worst of the runs. A limit without a name is for the wait.")
     for row in rows:
-        if row.violations:
-            console.print(f"{row.fault}: {row.violations}")
+        if row.remarks:
+            console.print(f"{row.results[0].fault}: {', '.join(row.remarks)}")
 
 
 def markdown(results: Sequence[Result], remark: str) -> str:
     """Return the table for docs/operators/recovery.md."""
-    commands = sum(result.commands for result in results)
-    columns = (
-        "fault", "runs", "pause", "error pages", "lost orders", "longest wait", "after recovery",
-        "early failover", "CPU pressure", "verdict",
-    )  # fmt: skip
     caption = (
         f"Measured on {remark}. Times are in seconds, and the worst of the runs. "
-        f"{len(results)} rehearsals, {commands:,} API commands, "
+        f"{len(results)} rehearsals, {sum(result.commands for result in results):,} API commands, "
         f"{sum(result.journeys for result in results):,} browsers."
     )
     lines = [
         BEGIN_MARKER,
         textwrap.fill(caption, 120, break_on_hyphens=False),
         "",
-        f"| {' | '.join(columns)} |",
-        "|---" * len(columns) + "|",
+        f"| {' | '.join(_COLUMNS)} |",
+        "|---" * len(_COLUMNS) + "|",
     ]
     for row in group_by_fault(results):
-        pause_s = max(result.deciding_s for result in row.results)
-        cells = [FAULTS_BY_NAME[row.fault].description, str(len(row.results)), f"{pause_s:.1f}"]
-        cells += [*row.user_impact_cells(), *row.condition_cells(), row.violations or row.verdict]
+        verdict = f"{row.verdict} ({', '.join(row.remarks)})" if row.remarks else row.verdict
+        cells = [FAULTS_BY_NAME[row.results[0].fault].description, *row.cells(), verdict]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join([*lines, END_MARKER])
 
