@@ -22,9 +22,12 @@ from veltrix.lab.browsers.pages import Result as Seen
 from veltrix.lab.browsers.report import BrowserReport
 from veltrix.lab.cluster.failover import arm
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
+from veltrix.lab.invariants.answers import Finding
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
+from veltrix.lab.load.mailbox import wait_for_mails
 from veltrix.lab.load.options import LoadOptions, Mix
+from veltrix.lab.load.progress import NoProgress
 from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.buyers import Buyers
 from veltrix.lab.rehearsal.commands import audit
@@ -199,6 +202,11 @@ async def _rehearse_under_load(
             money_violations = await buyers.violations()
             timeline.payments_checked_s = time.monotonic()
         reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*browser_loads)
+        # Reading the spool blocks the event loop, which would add to the waits of the last browsers.
+        reports = [await _with_mail_check(stage, report) for report in reports]
+        browser_reports = [
+            replace(report, orders=await _with_mail_check(stage, report.orders)) for report in browser_reports
+        ]
         try:
             await wait_until_ready(cluster, after_fault=True)
         except ClusterError as error:
@@ -235,6 +243,11 @@ async def _start_loads(
         for browsers, event in zip(browsing, events, strict=True)
     ]
     return loads, browser_loads
+
+
+async def _with_mail_check(stage: Stage, report: LoadReport) -> LoadReport:
+    problems = await wait_for_mails(report.history, (stage.spool,), NoProgress(), _MAIL_TIMEOUT_S)
+    return replace(report, findings=(*report.findings, Finding.of("untold", problems)))
 
 
 def _with_payments(
@@ -277,8 +290,6 @@ def _load_options(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[
             timeout_s=_REQUEST_TIMEOUT_S,
             wait_s=_DECISION_WAIT_S,
             patience_s=fault_duration_s + PATIENCE_S + (_COLD_START_S if fault.is_total_outage else 0),
-            spools=(stage.spool,),
-            mail_timeout_s=_MAIL_TIMEOUT_S,
         )
 
 
