@@ -41,7 +41,6 @@ from veltrix.foundation.web.requests import (
 from veltrix.pages.site.common.pages import EMBED_PATH_PREFIX, FORM_MEDIA_TYPES, Pages, wants_json
 from veltrix.ports.registration import Ports
 
-_PAGE_RETRY_MAX_S: Final = 60
 """A refused page reloads automatically if the requested wait is at most this long."""
 _FORM_RETRY_S: Final = 0.5
 _FORMS_HELD_MAX: Final = 2_000
@@ -156,7 +155,7 @@ class WaitingPages:
         if wants_json(request):
             return problem_response(problem, request)
         response = None
-        if problem.code in _TEMPORARY_CODES and 0 < problem.retry_after_s <= _PAGE_RETRY_MAX_S:
+        if problem.code in _TEMPORARY_CODES and 0 < problem.retry_after_s <= limits.PAGE_RETRY_MAX_S:
             with suppress(Problem, ClientDisconnected):  # the body has not arrived
                 response = await self._waiting_page(problem, request)
         if response is None:
