@@ -24,6 +24,7 @@ FAULTS_MAX: Final = 50  # validation errors in one response
 DETAIL_MAX_CHARS: Final = 500
 PASTED_VALUE_MAX_CHARS: Final = 200
 """The length of a pasted amount, IBAN, BIC, colour or code, including surrounding text."""
+PAGE_RETRY_MAX_S: Final = 60  # the longest pause of a waiting page
 FORM_FIELDS_MAX: Final = 5_000
 FORM_HELD_MAX_S: Final = 45.0  # two failovers of the database; many proxies give up after 60 s
 FORM_HELD_MAX_BYTES: Final = 3 * BODY_MAX_BYTES  # percent-encoded; a larger body stays in its socket

@@ -41,7 +41,6 @@ from veltrix.foundation.web.requests import (
 from veltrix.pages.site.common.pages import EMBED_PATH_PREFIX, FORM_MEDIA_TYPES, Pages, wants_json
 from veltrix.ports.registration import Ports
 
-"""A refused page reloads automatically if the requested wait is at most this long."""
 _FORM_RETRY_S: Final = 0.5
 _FORMS_HELD_MAX: Final = 2_000
 
