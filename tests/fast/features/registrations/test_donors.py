@@ -78,7 +78,7 @@ async def test_an_invitee_who_keeps_only_the_donation_has_declined_and_can_accep
         url = (await event.call("GET", "/invitations"))["items"][0]["url"]
         order = await buy(event, TICKET, GIFT, invitation=url.rpartition("/")[2])
         assert "You’re coming" in (await public.get(url)).text
-        await event.cancel_as_attendee(order, ticket_number=1)
+        await event.cancel_as_attendee(order, seat=1)
         assert (await event.call("GET", "/invitations"))["items"][0]["answer"] == "no"
         assert "invitation was accepted" not in (await public.get(url)).text
         await buy(event, TICKET, invitation=url.rpartition("/")[2])
@@ -166,7 +166,7 @@ async def test_returning_the_last_ticket_removes_the_event_from_a_donors_calenda
     async with event_with_mail(**GALA) as harness:
         event = EventClient(harness.platform, harness.event)
         order = await buy(event, *items)
-        assert set(await mails_after(harness, event.cancel_as_attendee(order, ticket_number=1))) == {"ada"}
+        assert set(await mails_after(harness, event.cancel_as_attendee(order, seat=1))) == {"ada"}
         *_, mail = harness.mailbox.sent.values()
         parts = email.message_from_bytes(mail.content).walk()
         calendars = [part for part in parts if part.get_content_type() == "text/calendar"]

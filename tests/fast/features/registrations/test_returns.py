@@ -133,7 +133,7 @@ async def test_organizer_decides_about_the_extra_of_a_used_ticket():
         event = await open_event_client(platform, GALA)
         order = await buy(event, TICKET | {"addons": ["meal"]})
         await event.scan(order)
-        assert (await event.cancel_as_attendee(order, ticket_number=order["seats"][1]["number"])).is_success
+        assert (await event.cancel_as_attendee(order, seat=order["seats"][1]["number"])).is_success
         assert await owed_minor(event, order) == 0
         await act(event, order, "money-returns")
         assert await owed_minor(event, order) == 1500
@@ -146,9 +146,7 @@ async def test_new_holder_cancels_the_tickets_but_not_the_givers_donation():
         contact = {"name": "Bob", "email": "bob@example.org"}
         sent = await mails_after(harness, act(event, order, "transfer", contact=contact))
         received = {"link": re.search(r"/r/(r1\w+)", sent["bob"])[1]}
-        assert (
-            await event.cancel_as_attendee(received, ticket_number=order["seats"][0]["number"])
-        ).is_client_error
+        assert (await event.cancel_as_attendee(received, seat=order["seats"][0]["number"])).is_client_error
         assert (await event.cancel_as_attendee(received)).is_success
         await settle()
         page = words((await harness.platform.public.get(f"/r/{received['link']}")).text)
@@ -248,7 +246,7 @@ async def test_a_slot_that_was_scanned_early_is_neither_swapped_nor_refunded(rul
             platform, order["link"], "move", seat=number, category="meal", slot="dinner/3"
         )
         assert swap.status_code == (409 if is_used else 200), swap.text
-        assert (await event.cancel_as_attendee(order, ticket_number=number)).is_success
+        assert (await event.cancel_as_attendee(order, seat=number)).is_success
         assert await owed_minor(event, order) == (0 if is_used else 1500)
 
 

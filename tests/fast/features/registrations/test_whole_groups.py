@@ -39,17 +39,15 @@ async def test_a_buyer_returns_tickets_down_to_the_smallest_group_or_all():
     async with running_platform() as platform:
         event = await open_event_client(platform, ROOMS)
         order = await buy(event, *[IN_VAULT] * 4, GIFT)
-        assert (await event.cancel_as_attendee(order, ticket_number=4)).is_success
+        assert (await event.cancel_as_attendee(order, seat=4)).is_success
         assert (
-            (await event.cancel_as_attendee(order, ticket_number=3))
-            .json()["type"]
-            .endswith("organizer_must_change")
+            (await event.cancel_as_attendee(order, seat=3)).json()["type"].endswith("organizer_must_change")
         )
         assert 'name="seat" value="3"' not in (await platform.public.get(f"/r/{order['link']}/cancel")).text
         await act(event, order, "cancel", seat=3)
         assert await taken(event) == {"vault/1": 2}
         assert (await event.cancel_as_attendee(order, together=[2])).status_code == 422
-        assert (await event.cancel_as_attendee(order, ticket_number=1, together=[2])).is_success
+        assert (await event.cancel_as_attendee(order, seat=1, together=[2])).is_success
         assert await taken(event) == {}
 
 

@@ -81,9 +81,7 @@ async def test_used_tickets_stay_used_and_are_promised_no_refund(method, path):
         mails = await mails_after(harness, event_client.call(method, path, **NEXT_DAY_TIMES))
         assert "refund" not in mails["ada"] and "unused tickets for a full refund" in mails["bob"]
         assert (await event_client.scan(ada)).status_code == 409
-        assert (
-            await event_client.cancel_as_attendee(bob, ticket_number=bob["seats"][1]["number"])
-        ).is_success
+        assert (await event_client.cancel_as_attendee(bob, seat=bob["seats"][1]["number"])).is_success
 
 
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])

@@ -19,7 +19,7 @@ async def test_the_sync_of_passes_survives_a_stop_before_its_job(monkeypatch):
         (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).raise_for_status()
         await asyncio.sleep(60)
         store = platform.service.features.series.generator.store
-        sale = f"/v1/events/{(await store.find('acme', series)).value.pass_id}"
+        sale = f"/v1/events/{(await store.find('acme', series)).value.pass_event}"
         assert (await platform.organizer.get(sale)).json()["status"] == "open"
 
         with monkeypatch.context() as patch:

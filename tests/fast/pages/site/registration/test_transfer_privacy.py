@@ -197,7 +197,7 @@ async def test_the_buyer_corrects_their_invoice_with_the_order_link():
 
 async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
     """The new holder does not see the ticket that was cancelled earlier."""
-    async with transfer_harness(ticket_types=[{"key": "std"}], refund_steps=[]) as harness:
+    async with transfer_harness(categories=[{"key": "std"}], refund_steps=[]) as harness:
         registration, link = await harness.register("std", "std", invoice=False)
         await harness.post(link, "cancel", {"seat": 2})
         await harness.mails()
