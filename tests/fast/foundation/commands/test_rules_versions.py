@@ -93,7 +93,7 @@ async def test_command_or_field_newer_than_pinned_rules_is_refused_not_translate
     """The test declares a command and a field as new in version 12. Translating them would lose data."""
     monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
     monkeypatch.setitem(NEW_COMMANDS, SettleAccount, 12)
-    monkeypatch.setitem(NEW_FIELDS, RecordRefund, {"seat": 12})
+    monkeypatch.setitem(NEW_FIELDS, RecordRefund, {"ticket_number": 12})
     async with running_platform(rules_version=pinned) as platform:
         await platform.wait_for_rules_adoption()
         with pytest.raises(Problem) as raised:

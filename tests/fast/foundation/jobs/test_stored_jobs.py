@@ -177,6 +177,9 @@ async def test_params_hash_matches_released_versions():
         jobs = platform.service.jobs
         kind = jobs.kinds["import"]
         record = await jobs.start(
-            KEY, kind, kind.params_type(**IMPORT_PARAMS), due_ms=platform.clock.now_ms() + 60_000
+            KEY,
+            kind,
+            msgspec.convert(IMPORT_PARAMS, kind.params_type),
+            due_ms=platform.clock.now_ms() + 60_000,
         )
         assert record.value.asked == "6d1ae7cc2aa40a54d289b6c78d597976"
