@@ -638,15 +638,14 @@ class RegistrationViewBuilder:
             else not ticket.part_of and len(registration.tickets_and_donations()) > len(group)
         )
         transferred = ticket.passed_on is not UNSET
+        ended_key = "ticket_passed_on" if transferred else "ticket_cancelled"
         return TicketView(
             number=ticket.number,
             place=registration.place_of(ticket.number),
             title=self._title(ticket),
             price="" if registration.visit or ticket.part_of else self._price(ticket),
             active=ticket.active,
-            state=""
-            if ticket.active
-            else self._text["ticket_passed_on" if transferred else "ticket_cancelled"],
+            state="" if ticket.active else self._text[ended_key],
             attendee=name,
             email=email,
             checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),

@@ -88,8 +88,7 @@ def order_schedule(
 
     An entry time that several tickets share is listed once.
     """
-    spec = event.spec
-    order = access.registration
+    spec, order = event.spec, access.registration
     text = texts(fmt.language, "pages")
     # Add-ons with the same `group` are alternatives, such as menus, and can be swapped for each other.
     if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.ticket_types)) or not can_change(
@@ -135,11 +134,8 @@ def order_schedule(
             and event.status is EventStatus.OPEN
             and _has_time_for_addon(spec, order, items_by_number[ticket.number], fmt)
         )
-        name = (
-            (ticket.attendee or text["numbered_ticket"].format(number=ticket.place))
-            if len(tickets) > 1
-            else ""
-        )
+        label = ticket.attendee or text["numbered_ticket"].format(number=ticket.place)
+        name = label if len(tickets) > 1 else ""
         if not name:  # the order's only ticket has its entry time and its add-ons in one list
             lines = schedules.pop().lines + lines
         schedules.append(TicketSchedule(name, lines, f"add={ticket.number}" if may_add else ""))
