@@ -13,10 +13,13 @@ from veltrix.domain import limits
 
 
 class TargetState(StrEnum):
-    """closed → open after several failures → half_open for one probe → closed, or open again for longer.
+    """The state of a circuit breaker.
 
-    `disabled`: the endpoint answered that it is gone (410), or failed for days. Only an operator can enable
-    it.
+    A `closed` breaker lets deliveries pass. Several failures make it `open`, which pauses them. It is then
+    `half_open` for one trial delivery (a probe), which closes it or opens it again for longer.
+
+    `disabled` means that the endpoint answered that it is gone (410), or failed for days. Only an operator
+    can enable the endpoint again.
     """
 
     CLOSED = "closed"

@@ -71,7 +71,7 @@ def codes_used(uses: Mapping[str, int], batch: str) -> int:
 
 
 def count_use(uses: dict[str, int], name: str, change: int) -> None:
-    """Count one use more (+1) or less (-1)."""
+    """Record one more use of a code if `change` is 1, or one use fewer if it is -1."""
     batch_key, slash, number = name.partition("/")
     if not slash:
         uses[name] = uses.get(name, 0) + change

@@ -285,8 +285,8 @@ class Signer:
 
     def verify_offer(self, offer: Offer, holders: tuple[int, int]) -> bool:
         """Whether the offer was made by the ticket's present holder."""
-        until = _encode_expiry(offer.until_h, by_contact=offer.by_contact)
-        raw = id_bytes(offer.registration) + offer.ticket_number.to_bytes(4, "big") + until
+        expiry_bytes = _encode_expiry(offer.until_h, by_contact=offer.by_contact)
+        raw = id_bytes(offer.registration) + offer.ticket_number.to_bytes(4, "big") + expiry_bytes
         return hmac.compare_digest(offer.tag, self._offers.sign(raw + _encode_holder_versions(holders)))
 
     def payer_token(self, registration: str, holder: int) -> str:

@@ -233,13 +233,14 @@ def _decide(
     offset: int,
     now_ms: int,
 ) -> StepResult:
+    """Run the command's handler, which does not change the state. Refuse the command of an unknown event."""
     if event is None and not _needs_no_event(envelope):
         return refused(Refusal.UNKNOWN_EVENT, f"there is no event {envelope.event}")
     by_registrant = envelope.actor is Actor.REGISTRANT
     arrival = arrival_number(state.generation, offset)
     context = Context(state, cast(EventState, event), envelope, arrival, now_ms, by_registrant)
     result = step(context, envelope.body)
-    # A verifiable draw (ticket lottery) refuses decisions that would change its locked entries.
+    # A verifiable draw refuses decisions that would change its locked entries.
     draw = None if event is None else event.event.spec.draw
     return guard_entries(context, result) if draw is not None and draw.proves_winners else result
 
@@ -410,6 +411,7 @@ def _promote(
 
 
 def _can_promote(state: PartitionState, event: EventState, now_ms: int, *, offering: bool) -> bool:
+    """Return whether at least one more waitlisted order could be promoted now."""
     return bool(RULES[state.rules_version].promotions(event, now_ms, 1, offering=offering))
 
 

@@ -1,4 +1,7 @@
-"""Names the command with which a partition's owner announces that a large draw is loaded and can close."""
+"""Derives the id of the command that announces that a large draw is ready to close.
+
+The partition's owner sends this command once it has loaded the draw's entries.
+"""
 
 from __future__ import annotations
 

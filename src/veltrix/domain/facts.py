@@ -41,7 +41,7 @@ class FactKind(StrEnum):
     REGISTRATION_REFUSED = "registration.refused"
     """A registration was refused; nobody gets a mail, because the response gave the reason."""
     REGISTRATION_PROMOTED = "registration.promoted"
-    """A registration on the waitlist got its seats; the fact names those it passed, and why."""
+    """A registration on the waitlist got its seats; the fact lists the skipped registrations."""
     REGISTRATION_CANCELLED = "registration.cancelled"
     """A registration was cancelled as a whole."""
     REGISTRATION_TICKET_CANCELLED = "registration.seat_cancelled"
@@ -77,7 +77,7 @@ class FactKind(StrEnum):
     REGISTRATION_PAYMENT_RECORDED = "registration.payment_recorded"
     """A payment or refund was recorded; the status is unchanged."""
     ADDON_CHOSEN = "registration.addon_chosen"
-    """An add-on was added to a ticket; see its number."""
+    """An add-on was added to a ticket."""
     ADDON_PROMOTED = "registration.addon_promoted"
     """An add-on got its seat from the waitlist."""
     ADDON_EXPIRED = "registration.addon_expired"
@@ -96,7 +96,7 @@ class FactKind(StrEnum):
     """One day was rescheduled; `reason` is its key."""
     EVENT_DAY_CANCELLED = "event.day_cancelled"
     """One day is cancelled; `reason` is its key."""
-    # A draw is a ticket lottery, and an entry is a registration that takes part. To prove fairness, the list
+    # An entry is a registration that takes part in a draw. To prove fairness, the list
     # of entries is published first, and then ranked by a later round of a public randomness beacon.
     REGISTRATION_UNVERIFIED = "registration.unverified"
     """Somebody asked to enter a draw, and has yet to confirm their address."""
@@ -108,7 +108,7 @@ class FactKind(StrEnum):
     DRAW_ROUND_FIXED = "draw.round_fixed"
     """The beacon's round that decides the draw is chosen."""
     DRAW_PUBLISHED = "draw.published"
-    """The proof has the time by which the list and its round were public."""
+    """The draw's proof now records a time by which the list and the deciding round were public."""
     DRAW_BEACON_GIVEN_UP = "draw.beacon_given_up"
     """The organizer gave up on the beacon."""
     DRAW_REVEALED = "draw.revealed"
@@ -224,7 +224,7 @@ CHARGEBACK: Final = "chargeback"
 """The reason of a change by a disputed payment. It leads to no notice."""
 
 TEST_PAYMENT: Final = "test_payment"
-"""A recorded payment turned out to be test money, and has left the books."""
+"""The reason of a change that removed a payment from the books, because it was made with a test key."""
 ACCOUNT_SETTLED: Final = "account_settled"
 """The reason of a change that corrected VAT, or removed the unpaid charges for a cancelled event."""
 POSTPONEMENT_RESTORED: Final = "undated"
@@ -334,7 +334,7 @@ class Fact:
     together: tuple[int, ...] = ()
     """The tickets that one command cancelled or moved, if several. Only the first one's fact causes mails."""
     note: str | None = None
-    """The organizer's note on a cancelled time slot, for mails, whose sender may have an older event."""
+    """The organizer's note on a cancelled time slot. Mails need it here, as their event may be outdated."""
 
     def is_about(self, item: Ticket) -> bool:
         """Whether the fact names the item or its group ticket."""

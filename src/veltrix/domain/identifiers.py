@@ -111,7 +111,7 @@ def id_bytes(entity: str) -> bytes:
 
 
 def arrival_number(generation: int, offset: int) -> int:
-    """(log generation, offset) as one sortable integer, the arrival number of a command."""
+    """Return a command's arrival number: its log generation and offset as one sortable integer."""
     return (generation << _ARRIVAL_GENERATION_SHIFT) | offset
 
 

@@ -83,6 +83,7 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
 
 
 def _subtags(tag: str) -> list[str]:
+    """Split a tag into lower-case subtags, with the modern code of its language first."""
     language, *rest = tag.strip().replace("_", "-").lower().split("-")
     if len(language) == 1 and rest:  # private tags (x-…) and old registrations (i-…) have no language code
         return [f"{language}-{rest[0]}", *rest[1:]]
@@ -90,6 +91,7 @@ def _subtags(tag: str) -> list[str]:
 
 
 def _script(parts: list[str]) -> str:
+    """Return the script that a tag's subtags name or imply, or "" if there is none."""
     language, *rest = parts
     for part in rest:
         if len(part) == 4 and part.isalpha():

@@ -84,7 +84,7 @@ SLOTS_MAX: Final = 2_000
 SLOT_ROW_MINUTES_MAX: Final = 1_440
 SLOT_ROW_KEY_MAX_CHARS: Final = 48
 TIMED_ADDONS_PER_TICKET_MAX: Final = 20
-SLOT_EARLY_MS: Final = 900_000  # the door warns of whoever arrives earlier
+SLOT_EARLY_MS: Final = 900_000  # the door warns if somebody arrives more than this before their slot
 SLOT_NOTES_MAX: Final = 50  # an event keeps the notes of this many cancellations of time slots
 
 # -- seating plans -------------------------------------------------------------------------------
@@ -132,7 +132,7 @@ ANSWER_FILE_REVIEW_MS: Final = 60_000  # after an order or an erasure; otherwise
 # -- rescheduling --------------------------------------------------------------------------------
 RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
 """How long after its planned end an event can be rescheduled or cancelled."""
-RESCHEDULE_UNATTENDED_MS: Final = 90 * 86_400_000  # the same if nobody was checked in
+RESCHEDULE_UNATTENDED_MS: Final = 90 * 86_400_000  # the limit instead if nobody was checked in
 POSTPONED_RETENTION_MS: Final = 3 * 365 * 86_400_000  # how long helpers' links and wallet passes await a date
 POSTPONED_HOLD_MS: Final = 30 * 86_400_000  # replaces the start as a payment deadline
 FULL_REFUND_DAYS: Final = 14  # after an event was moved
@@ -543,7 +543,7 @@ ACTION_PAGE: Final = 500
 ACTION_IDS_MAX: Final = 1_000
 
 # -- outgoing requests ---------------------------------------------------------------------------
-NOWHERE: Final = ("nowhere",)  # as the allowed networks, it refuses even public addresses
+NOWHERE: Final = ("nowhere",)  # a list of allowed networks that refuses even public addresses
 OUTBOUND_TIMEOUT_S: Final = 15.0
 OUTBOUND_CONNECT_S: Final = 5.0
 OUTBOUND_SILENCE_S: Final = 20.0  # of providers, wallets and sign-in, while connecting or responding
@@ -588,7 +588,7 @@ READ_WAIT_S: Final = 1.0
 PARTITIONS_MAX: Final = 4_096
 
 # -- deciding ------------------------------------------------------------------------------------
-BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy
+BASE_RULES: Final = 11  # the oldest version in domain/rules; earlier ones are in domain/rules/legacy
 NEWEST_RULES: Final = 15  # repeats decider.py, so that settings need not import the rules
 PROMOTIONS_PER_DECISION: Final = 64
 DRAWN_PER_DECISION: Final = 256
@@ -623,7 +623,7 @@ RESTORE_SKIPPED_TICKETS_MIN: Final = 10_000
 RESTORE_SKIPPED_TICKETS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
 RESTORE_SKIPPED_TICKETS_MAX: Final = 900_000_000  # forms and wallets take nine digits
 RESTORE_SKIPPED_KEYS: Final = 2**30  # at least
-RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replaying a log depends on both
+RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replays depend on this limit and the next
 RESTORE_HOLDER_FLOOR_MAX: Final = 900_000_000  # wallets take nine digits
 REPLICA_SYNC_S: Final = 1.0
 REPLICA_LEDGER_SYNC_S: Final = 10.0

@@ -40,7 +40,7 @@ DOOR_SOURCES: Final = (MoneySource.AT_DOOR, MoneySource.TERMINAL)
 
 
 class Pot(StrEnum):
-    """A journal account (pot). Each cent of a payment is in exactly one account."""
+    """What a part of a payment is for. Each cent of a payment is in exactly one pot."""
 
     OUTSIDE = "outside"
     """Money that is with the payer."""
@@ -49,11 +49,11 @@ class Pot(StrEnum):
     FEE = "fee"
     """Money that pays a cancellation fee."""
     UNDECIDED = "undecided"
-    """The organizer has yet to decide between fee and refund."""
+    """Money that the organizer may still either retain as a fee or refund."""
     OWED = "owed"
     """Money that must be refunded."""
     SENDING = "sending"
-    """A provider or a bank has been told to refund it."""
+    """Money that a provider or a bank has been told to refund."""
     TRANSIT = "transit"
     """Money moving between two registrations or orders. The total is zero once all moves are complete."""
     DISPUTED = "disputed"
@@ -123,7 +123,10 @@ class ReceivedPayment(Struct, frozen=True, array_like=True, gc=False):
 
 
 class RefundStatus(StrEnum):
-    """The money of a failed or cancelled refund is owed again. A cancelled refund is no longer listed."""
+    """The status of a refund.
+
+    The money of a failed or cancelled refund is owed again. A cancelled refund is no longer listed.
+    """
 
     SENDING = "sending"
     SENT = "sent"
@@ -164,7 +167,10 @@ class Dispute(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Buyer(Struct, frozen=True, array_like=True, gc=False):
-    """A reference to the buyer of another order, who held `registration` at this holder version."""
+    """A reference to the buyer of another order, who held `registration`.
+
+    `holder` is the holder version that the buyer had: a counter that each ticket transfer raises.
+    """
 
     order: str
     registration: str
@@ -206,9 +212,9 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     test_payments: tuple[str, ...] = ()
     """The ids of payments made with a provider's test key."""
     separates_test_money: bool = False
-    """Whether test payments never stand in for real money in a refund."""
+    """Whether refunds keep test money apart, so that it is never refunded in place of real money."""
     keeps_donations: bool = False
-    """Whether what is kept of a cancelled donation is charged as a donation, not as a fee."""
+    """Whether the retained part of a cancelled donation is charged as a donation, not as a fee."""
 
     @property
     def has_mixed_money(self) -> bool:
@@ -251,7 +257,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         return sum(funds.amount_minor for funds in self.funds if funds.pot in pots)
 
     def total_minor(self) -> int:
-        """Prices and fees."""
+        """Return the sum of the charged prices and fees."""
         return sum(charge.amount_minor for charge in self.charges if charge.pot is not Pot.UNDECIDED)
 
     def due_minor(self) -> int:

@@ -64,8 +64,9 @@ class EntryKind(StrEnum):
     CHARGEBACK_OFFSET = "chargeback_offset"
     """An order's money was offset against a chargeback, or returned from there."""
     ALLOCATION = "allocation"
+    """Money moved between the pots or tickets of one order."""
     MOVE = "move"
-    """To or from another registration or order."""
+    """Money moved to or from another registration or order."""
 
 
 CASH_SIGNS: Final = {
@@ -131,6 +132,7 @@ def moves_cash(row: Charge | Entry) -> bool:
 
 
 def totals_of(row: Charge | Entry) -> Totals:
+    """Return what one row adds to the totals."""
     if isinstance(row, Charge):
         return Totals(due_minor=row.amount_minor if row.pot in _CHARGED_POTS else 0)
     # The net flow into each group of pots: positive if money enters the group, negative if it leaves.

@@ -95,7 +95,9 @@ class ChangeEvent(Struct, frozen=True):
     slot_note: str | UnsetType = UNSET
     """What the organizer tells the people whose time slots this change cancels."""
     unordered_before_seq: int | UnsetType = UNSET
-    """The partition's next fact when the sender found no order of the ticket types that get new pools."""
+    """The partition's next fact number when the sender saw that nobody had ordered the ticket types that get
+    new pools. If a fact was recorded since, and the event has registrations, the change is refused.
+    """
 
 
 class OpenEvent(Struct, frozen=True):
@@ -110,7 +112,7 @@ class CancelEvent(Struct, frozen=True):
     """Cancel the event. This is a single fact, however many registrations there are."""
 
     postponed_ms: int | UnsetType = UNSET
-    """For an event that earlier rules have cancelled: the time of the postponement that they forgot."""
+    """When the event was postponed, if earlier rules lost that time when they cancelled the event."""
 
 
 class EndEvent(Struct, frozen=True):
@@ -216,7 +218,7 @@ class Register(Struct):
     paid_by: MoneySource | UnsetType = UNSET
     """The source of the money if `paid` is set; by default `by_hand`."""
     device: str | UnsetType = UNSET
-    """The selling box office device. Such a sale is paid at the door and never waitlisted."""
+    """The box office device that makes the sale. Such a sale is paid at the door and never waitlisted."""
     covered_minor: int | UnsetType = UNSET
     """The amount paid outside Veltrix: a partial payment for a pay-later order, otherwise the total."""
     slots: tuple[str | None, ...] | UnsetType = UNSET
@@ -248,7 +250,7 @@ class Decline(Struct, frozen=True):
 
 
 class VerifyEntry(Struct, frozen=True):
-    """Enter an unverified registration of `person` into the draw, the event's ticket lottery.
+    """Enter an unverified registration of `person` into the event's draw.
 
     The sender has checked the mailed confirmation code. `mailbox` is the hash of the confirmed mailbox.
     """
@@ -389,7 +391,7 @@ class Transfer(Struct, frozen=True):
     order: str | UnsetType = UNSET
     """The order id of the former holder whose address is corrected."""
     invoiced: bool | UnsetType = UNSET
-    """The order has an invoice, which another of its registrations holds."""
+    """Whether another registration of the same order holds the order's invoice."""
     mailbox: str | UnsetType = UNSET
     """The hash of the corrected address's mailbox, for an entry in a draw."""
 
@@ -570,6 +572,7 @@ class Withdraw(Struct, frozen=True):
     admitted: tuple[str, ...] | UnsetType = UNSET
     upcoming: tuple[str, ...] | UnsetType = UNSET
     by_giver: bool | UnsetType = UNSET
+    """Whether the person who withdraws gave the pass away as a gift."""
 
 
 class ContinuePromotions(Struct, frozen=True):
@@ -589,7 +592,7 @@ class CorrectTime(Struct, frozen=True):
 
 
 class CorrectHold(Struct, frozen=True):
-    """Let a hold that was made while log time was wrong end earlier, so that it keeps its length.
+    """Move up the deadline of a hold that was made while log time was ahead, to restore its length.
 
     `ahead_ms` is how far log time was ahead, or 0 if that is not known.
     """

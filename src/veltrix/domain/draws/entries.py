@@ -1,4 +1,4 @@
-"""The in-memory index with which the rules work through an unfinished draw (ticket lottery).
+"""The in-memory index with which the rules work through an unfinished draw.
 
 An entry is a registration's participation in the draw. Listed entries are on the list that is frozen at
 closing, and are decided in the randomly drawn order. Late entries are not listed, and follow by arrival

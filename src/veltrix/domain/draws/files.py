@@ -1,4 +1,4 @@
-"""Builds the public entry list and result file with which anybody can verify a draw (ticket lottery).
+"""Builds the public entry list and result file with which anybody can verify a draw.
 
 The rules record the files' hashes, and the API serves the files. `docs/api/draw-protocol.md` defines the
 format.

@@ -1,4 +1,4 @@
-"""The terms, progress and entries of a draw (ticket lottery).
+"""The terms, progress and entries of a draw.
 
 At closing, the list of entries is frozen. Their ranking is then derived from a secret, whose hash was
 published beforehand, and optionally from a future round of drand, a public randomness beacon that is read

@@ -1,4 +1,4 @@
-"""The arithmetic of a draw (ticket lottery), which anybody can repeat from the published files.
+"""The arithmetic of a draw, which anybody can repeat from the published files.
 
 Entries are ranked by a seed made from a secret, the hash of the entry list and, optionally, a round of the
 public randomness beacon drand. `docs/api/draw-protocol.md` is the specification. Published proofs depend on
@@ -136,12 +136,12 @@ def seed(secret: str, list_hash: str, signature: str | None) -> str:
 
 
 def drawn_order(seed: str, entry_ids: Iterable[str]) -> list[str]:
-    """The entry ids, place 1 first. The order in which they are passed does not matter."""
+    """Return the entry ids by rank. The order in which they are passed does not matter."""
     return sorted(entry_ids, key=rank_key(seed))
 
 
 def rank_key(seed: str) -> Callable[[str], bytes]:
-    """Return the function of an entry id whose lowest result takes place 1."""
+    """Return the sort key for entry ids. The entry with the lowest key gets rank 1."""
     prefix = _bytes_of(seed)
     return lambda entry: sha256(prefix + bytes.fromhex(entry)).digest()
 

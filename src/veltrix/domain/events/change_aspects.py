@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class ChangeAspect(StrEnum):
-    """The subject of an announced change."""
+    """What has changed about an event: its time or its venue."""
 
     TIME = "time"
     PLACE = "place"

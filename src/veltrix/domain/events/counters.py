@@ -33,7 +33,7 @@ class Counters:
     open_applications = _StoredCounter("applications")
     """How many orders await the organizer's approval."""
     listed_entries = _StoredCounter("entries")
-    """How many entries take part in the event's draw (ticket lottery)."""
+    """How many entries take part in the event's draw."""
     last_seated_place = _StoredCounter("last_seated_place")
     """The last rank so far that has won seats in the draw."""
     restored_ms = _StoredCounter("restored_ms")

@@ -54,7 +54,7 @@ _HOUR_MS = 3_600_000
 
 
 class EventStatus(StrEnum):
-    """draft → open → closed → ended; cancelled from any of the first three. Closed may open again.
+    """An event's status, which usually goes from draft through open and closed to ended.
 
     Deleted events remain in the ledger and the log, but queries never return them.
     """
@@ -103,7 +103,7 @@ class TaxPart(Struct, frozen=True):
 class PassTerms(Struct, frozen=True):
     """The terms of a pass: `visits` to occurrences of the series within `months` of purchase.
 
-    Each visit takes a ticket of the type `ticket` at its occurrence.
+    Each visit takes a ticket of the type `visit_ticket_type` at its occurrence.
     """
 
     visits: int
@@ -147,7 +147,7 @@ class TicketType(Struct, frozen=True):
     None means all days; empty means only its time slots.
     """
     withdrawn: AddedLater[bool] = False
-    """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
+    """Whether the organizer ended the sale at once, instead of scheduling its end. Set only by the rules."""
     admits: AddedLater[int] = 1
     """People per ticket: several for a group (`orders/groups.py`), 0 for a donation, which has no pools."""
 
@@ -162,7 +162,7 @@ class TicketType(Struct, frozen=True):
 
     @property
     def item_count(self) -> int:
-        """How many seats one ticket adds to a registration."""
+        """How many items one purchase of this type adds to an order: one per person, or one donation."""
         return self.admits or 1
 
     @property
@@ -299,7 +299,7 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     """The link to join online. Only holders of a valid ticket may see it."""
     unpaid_limit: AddedLater[UnpaidLimit | None] = None
     draw: AddedLater[Draw | None] = None
-    """The lottery that allocates the tickets, if any."""
+    """The draw that allocates the tickets, if any."""
     one_application: Annotated[bool, Setting(since=12)] = False
     """Whether an e-mail address with an active registration is barred from applying again."""
     hides_details: Annotated[bool, Setting(since=12)] = False
@@ -309,14 +309,14 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     transfer_grace_days: Annotated[int, Setting(since=12, most=limits.PAYMENT_DAYS_MAX)] = 0
     """For how many days after its due date an unpaid bank transfer keeps its seats."""
     prorated: Annotated[bool, Setting(since=12)] = False
-    """Late joiners pay for the remaining days only."""
+    """Whether people who join late pay only for the remaining days."""
     quantity_discounts: AddedLater[tuple[QuantityDiscount, ...]] = ()
     hall: AddedLater[str | None] = None
-    """The text of its seating plan (`seats/hall.py`)."""
+    """The text of the event's seating plan (`seats/hall.py`)."""
     choose_seats: Annotated[bool, Setting(since=12)] = field(default=False, name="choose_spots")
-    """Buyers may choose and change their seats."""
+    """Whether buyers may choose and change their seats."""
     postponed_ms: AddedLater[int | None] = None
-    """When the event was postponed without a new date. Its times remain as the base of the next move."""
+    """When the event was postponed without a new date. The old times stay stored until it has one."""
     separate_invoices: Annotated[bool, Setting(since=14)] = False
     """Whether an addition to a paid invoice gets an invoice of its own."""
     refund_cutoffs: AddedLater[tuple[RefundCutoff, ...]] = ()
@@ -419,7 +419,7 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         return set(map(self.is_donation, keys)) == {True}
 
     def without_donations(self, keys: Iterable[str]) -> list[str]:
-        """Return one ticket type key per person, given one per seat of a request."""
+        """Return one ticket type key per person, given one key per item of a request."""
         return [key for key in keys if not self.is_donation(key)]
 
     def check_in_list(self, key: str) -> CheckInList | None:
@@ -469,7 +469,7 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         return tuple(day for day in self.scheduled_days() if day.took_place)
 
     def remainder(self) -> EventSpec:
-        """The part of the event that a new date applies to: all but the held days."""
+        """Return the event without the days that took place before a postponement."""
         return self.with_days(day for day in self.days if not day.took_place) if self.held_days() else self
 
     @property
@@ -571,7 +571,7 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         return self if self.has_date() else replace(self, postponed_ms=None, abandoned=None)
 
     def starts_ms(self, day: Day | None = None) -> EventTime:
-        """The start of the event or of a day. A paused course has started with its first held day."""
+        """The start of the event or of a day. A postponed event starts with any day that took place."""
         if day is None and not self.has_date():
             day = next(iter(self.held_days()), None)
         at_ms = day.planned_start_ms(self.time_zone) if day else self.planned_start_ms()
@@ -583,11 +583,11 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         return at_ms if self.has_date(day) else UnknownTime(at_ms)
 
     def planned_start_ms(self) -> int:
-        """The stored start, which may be abandoned: see `times.py`."""
+        """The stored start, even if the event was postponed since (see `times.py`)."""
         return instant_ms(self.starts_local, self.time_zone)
 
     def planned_end_ms(self) -> int:
-        """The stored end, which may be abandoned."""
+        """The stored end, even if the event was postponed since."""
         last_days = self.scheduled_days()[-1:] if self.days else ()
         starts_local = last_days[0].starts_local if last_days else self.starts_local
         return end_ms(starts_local, self.ends_local, self.time_zone)
@@ -595,7 +595,8 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     def schedule_time_ms(self, now_ms: int) -> int:
         """Return the time to compare with deadlines that count from the planned start.
 
-        A postponement stops this clock, and does so before the start unless a day was held.
+        This time stands still from a postponement on. It then stays before the planned start, unless one of
+        the event's days has taken place.
         """
         start = self.starts_ms()
         now_ms = min(now_ms, self.undated_since_ms or now_ms)
@@ -610,7 +611,7 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     def effective_end_ms(self) -> int:
         """Return the end that limits deadlines, and from which retention counts.
 
-        A postponed event reaches it only by being cancelled.
+        A postponed event has no such end until it is cancelled, and then ends with its cancellation.
         """
         if self.abandoned:
             return self.abandoned.cancelled_ms
@@ -689,7 +690,7 @@ class Moves:
     shift_minutes: AddedLater[int] = 0
     """The sum of all reschedulings in wall-clock time, which scheduled messages follow."""
     unextended: AddedLater[tuple[Day, ...]] = ()
-    """The organizer's own times of the days, or of the event (with an empty key), that slots extend."""
+    """The times that the organizer entered for days that slots have extended. An empty key is the event."""
 
 
 @dataclass(frozen=True, slots=True)

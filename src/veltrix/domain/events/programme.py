@@ -41,7 +41,7 @@ class SlotRow(Struct, frozen=True):
     min_people: AddedLater[int] = 1
     """The smallest group for which a buyer can order an exclusive slot."""
     surplus: AddedLater[tuple[int, ...]] = ()
-    """Those of `closed` that a correction of the times left over. They stay closed in copies."""
+    """The `closed` slots that were left over when the row's times were corrected. Copies keep them closed."""
 
     def offset_minutes(self, position: int) -> int:
         return self.offsets[position] if position < len(self.offsets) else position * self.minutes

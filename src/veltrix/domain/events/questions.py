@@ -40,7 +40,7 @@ YES_OR_NO: Final = (*CHECKBOXES, QuestionKind.YES_NO)
 
 
 class QuestionScope(StrEnum):
-    """Whether a question is asked once for each registration, or for every seat."""
+    """Whether a question is asked once for each registration, or for every ticket (`SEAT`)."""
 
     REGISTRATION = "registration"
     SEAT = "seat"

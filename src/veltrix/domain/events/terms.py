@@ -90,7 +90,7 @@ class RefundStep(Struct, frozen=True):
 class RefundCutoff(Struct, frozen=True):
     """A postponement at log time `at_ms`, when the start was `left_ms` away (negative once it had passed).
 
-    For the orders placed until then, refund steps that end at least so long before the start stay lapsed.
+    Refund steps that had already ended by then stay ended for the existing orders, despite the new date.
     """
 
     at_ms: int
@@ -106,9 +106,9 @@ class FullRefund(Struct, frozen=True):
     until_ms: int
     before_ms: int = 0
     firm_until_ms: AddedLater[int | None] = None
-    """Set for an automatic offer, which an earlier start shortens, but not to before this time."""
+    """Set only for an automatic offer. An earlier start shortens such an offer, but at most to this time."""
 
     @property
     def earliest_end_ms(self) -> int:
-        """Until when the offer lasts, whenever the event starts."""
+        """The time until which the offer is guaranteed, even if the event moves to an earlier date."""
         return self.until_ms if self.firm_until_ms is None else self.firm_until_ms

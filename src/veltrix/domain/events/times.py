@@ -1,8 +1,9 @@
 """The time at which an event, a day or a slot takes place, which is unknown after a postponement.
 
 `starts_ms` and `ends_ms` return an `EventTime`, so the type checker finds every reader that forgets a
-postponement. The accessors whose names begin with `planned` return the stored time, even if abandoned. They
-serve to sort, measure and move, and to name the old time. They do not tell whether anything has happened.
+postponement. The accessors whose names begin with `planned` return the stored time, even after a
+postponement. Use them to sort, measure or move times, or to show the old time, but not to find out whether
+something has happened.
 
 `is_reached`, `known_or` and the formatter accept an unknown time. The type checker does not see templates, so
 check those yourself.
@@ -15,7 +16,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class UnknownTime:
-    """A time that was abandoned and has no replacement. `Formatter` shows it as the old one."""
+    """The time of a postponed event that has no new date. `Formatter` shows the old time, `abandoned_ms`."""
 
     abandoned_ms: int
 
@@ -50,7 +51,7 @@ class PlannedPeriod:
 
 
 def is_reached(time: EventTime, now_ms: int) -> bool:
-    """Whether the time has come. An unknown time never does."""
+    """Whether the time has come. An unknown time is never reached."""
     return isinstance(time, int) and time <= now_ms
 
 

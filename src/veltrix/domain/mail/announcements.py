@@ -69,18 +69,18 @@ def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
     """Return the previous times of moved days and slot rows (`Moves.previous`) for a new specification."""
     if event.status is EventStatus.DRAFT or not spec.has_own_schedules:
         return ()
-    old, new = _day_periods(event.spec), _day_periods(spec)
+    old_periods, new_periods = _day_periods(event.spec), _day_periods(spec)
     moved = {
-        key: PreviousTime(key, event.version + 1, *old[key])
-        for key in new
-        if old.get(key, new[key]) != new[key]  # a newly added day has not moved
+        key: PreviousTime(key, event.version + 1, *old_periods[key])
+        for key in new_periods
+        if old_periods.get(key, new_periods[key]) != new_periods[key]  # a newly added day has not moved
     }
     for key, pairs in compared_slots(event.spec, spec):
         if any(old_slot.planned_times_ms != new_slot.planned_times_ms for old_slot, new_slot in pairs):
             first, *others = (old_slot for old_slot, _ in pairs)
             offsets_ms = tuple(slot.planned_start_ms - first.planned_start_ms for slot in others)
             moved[key] = PreviousTime(key, event.version + 1, *first.planned_times_ms, offsets_ms)
-    keys = {*new, *(row.key for row in spec.slot_rows)}
+    keys = {*new_periods, *(row.key for row in spec.slot_rows)}
     # Earlier moves are kept as long as their day or row exists and has not moved again.
     return tuple(({time.key: time for time in event.moves.previous if time.key in keys} | moved).values())
 
@@ -115,13 +115,13 @@ def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int
     return tuple(moves)
 
 
-def _previous_offset_ms(time: PreviousTime, slot: Slot) -> int:
+def _previous_offset_ms(previous: PreviousTime, slot: Slot) -> int:
     """How long after slot 1 the slot began before the move. A slot that was added since has not moved."""
-    if time.offsets_ms:
-        return dict(enumerate((0, *time.offsets_ms), 1)).get(
-            slot.number, slot.planned_start_ms - time.starts_ms
+    if previous.offsets_ms:
+        return dict(enumerate((0, *previous.offsets_ms), 1)).get(
+            slot.number, slot.planned_start_ms - previous.starts_ms
         )
-    return (slot.row.position(slot.number) - slot.row.position(1)) * (time.ends_ms - time.starts_ms)
+    return (slot.row.position(slot.number) - slot.row.position(1)) * (previous.ends_ms - previous.starts_ms)
 
 
 def changes_since(event: Event, version: int) -> list[Change]:

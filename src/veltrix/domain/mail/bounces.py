@@ -28,7 +28,7 @@ _NO_MAILBOX_WORDS: Final = re.compile(
 _OTHER_CAUSE_WORDS: Final = re.compile(
     r"\b(?:spam|block|blacklist|polic[yi]|denied|quota|full\b|rate\b|limit|too many|temporar|dmarc|spf|dkim"
     r"|sender (?:address|verif|domain|rejected)|mail from:|preference|name server|x-unix)"
-    r"|550:? : user unknown|550 unknown user"  # Japanese carriers say so for a subscriber's filter
+    r"|550:? : user unknown|550 unknown user"  # Japanese carriers send these for filtered mail
 )
 # Google's daily limit, and Microsoft's limits for a mailbox and for a tenant.
 _LIMIT_STATUSES: Final = frozenset({"5.4.5", "5.1.90", "5.7.232", "5.7.233", "5.7.236"})
@@ -49,6 +49,8 @@ _AUTOMATIC_HEADER: Final = re.compile(
 
 
 class Cause(Enum):
+    """Why a mail server refused a mail."""
+
     NO_MAILBOX = auto()
     SENDING_LIMIT = auto()
     """The sender's account has sent too much, so the same mail can pass later."""

@@ -37,7 +37,7 @@ ANNOUNCEMENTS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class MailBudget:
-    """0 means no limit."""
+    """The most mails that an account may send in each period; 0 means no limit."""
 
     per_minute: int = 0
     per_hour: int = 0

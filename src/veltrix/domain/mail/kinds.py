@@ -114,7 +114,7 @@ class NoticeKind(StrEnum):
         "unverified",
         MailSpec(Layout(passes_tickets=False), status=Status.UNVERIFIED, priority=Priority.TICKET),
     )
-    # The following mails are about a draw (a ticket lottery). An entry is an order that takes part in it.
+    # The following mails are about a draw. An entry is an order that takes part in it.
     ENTERED = (
         "entered",
         MailSpec(
@@ -366,7 +366,7 @@ class NoticeKind(StrEnum):
     INVITATION = "invitation", _DIRECT
     EVENT_INVITATION = "event_invitation", replace(_EVENT_INVITATION, layout=Layout(cover=True))
     INVITATION_CANCELLED = "invitation_cancelled", replace(_EVENT_INVITATION, stored_as="event_invitation")
-    # A booking covers several dates of an event series, and gets one mail for all of them.
+    # A booking covers several occurrences of a series, and gets one mail for all of them.
     BOOKING_CONFIRMED = "booking_confirmed", replace(_LETTER, layout=Layout(cover=True))
     BOOKING_HELD = "booking_held", _LETTER
     BOOKING_PAYMENT = "booking_payment", _LETTER

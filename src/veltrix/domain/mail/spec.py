@@ -63,7 +63,7 @@ class Layout:
     """The parts that a mail shows, such as the cover picture, the order link or a reservation's deadline."""
 
     ended: bool | None = False
-    """Whether the tickets are gone. None: that depends on the registration."""
+    """Whether the recipient no longer has the tickets. With None, the registration determines that."""
     cover: bool = False
     tickets: bool = False
     """Whether the built-in text lists the tickets."""
@@ -102,7 +102,7 @@ class MailSpec:
     stored_as: str = ""
     """The kind under which the mail is stored, if several mails share one stored kind."""
     lifetime_s: int = 0
-    """A direct mail is not sent later than this; 0 is no limit."""
+    """For how long a direct mail may still be sent; 0 means no limit."""
     is_receipt: bool = False
     """Whether the mail only confirms a change to somebody who already has their link."""
     ends_participation: bool = False
@@ -112,7 +112,7 @@ class MailSpec:
     for_entrants: bool = False
     """Whether an organizer's template also applies to draw entrants, and not only to ticket holders."""
     with_invoice: bool = False
-    """The valid invoice is attached, even if an earlier mail had it."""
+    """Whether the valid invoice is attached, even if an earlier mail had it."""
     about_addon: bool = False
     """Whether the ticket named in the fact may be an add-on."""
     asks_for_code: bool = False

@@ -8,7 +8,7 @@ money received into pots (`Pot`) that say what it counts as. For example:
 3. The organizer sets a fee of €5, so €5 move to `FEE`, and €15 are `OWED` to Ada.
 
 If Ada transfers her tickets to Ben, her money must stay apart from his, so each has an `order` id. A charge
-is thus keyed by a `Claim`: ticket number (`ticket_number`), order and pot. Money is keyed by a `Position`,
+is thus keyed by a `Claim`: ticket number, order and pot. Money is keyed by a `Position`,
 which also names the payment that it came from.
 """
 
@@ -293,6 +293,7 @@ def _usable_funds(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]
 
 
 def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
+    """Remove the unpaid part of every fee, both from the charges and from the tickets."""
     unpaid = Counter[int]()
     for claim, charged_minor in list(books.charges.items()):
         if claim.pot is Pot.FEE and (unpaid_minor := charged_minor - books.paid_minor(claim)):

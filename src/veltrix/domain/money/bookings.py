@@ -20,8 +20,8 @@ def is_incomplete(registration: Registration) -> bool:
 
 def awaits_shared_transfer(registration: Registration) -> bool:
     """Whether the registration is held until its buyer's bank transfer for the whole booking arrives."""
-    is_buyers = is_incomplete(registration) and not registration.is_passed_on
-    return is_buyers and awaits_payment(registration, PaymentMethod.TRANSFER)
+    is_held_for_buyer = is_incomplete(registration) and not registration.is_passed_on
+    return is_held_for_buyer and awaits_payment(registration, PaymentMethod.TRANSFER)
 
 
 def shared_deadline_ms(registrations: Iterable[Registration]) -> int | None:

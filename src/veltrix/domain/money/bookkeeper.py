@@ -38,7 +38,6 @@ class Claim(NamedTuple):
     """The key of a charge: who is charged for what."""
 
     ticket_number: int
-    """The ticket's number."""
     order: str
     pot: Pot
 
@@ -110,7 +109,7 @@ class Bookkeeper:
                 [LapsedPrice(claim.ticket_number, claim.order, minor) for claim, minor in self.lapsed.items()]
             ),
             tuple(self.disputes.values()),
-            # The ids of the test-mode payments that remain. Most accounts have none, and skip the search.
+            # Keep only the ids of the test payments that are still in the account. Most accounts have none.
             self.test_payments
             and tuple(payment for payment in self.payments if payment in self.test_payments),
             self._separates_test_money,
@@ -153,6 +152,7 @@ class Bookkeeper:
         self.post(origin, -amount_minor)
 
     def paid_minor(self, claim: Claim) -> int:
+        """Return how much of a charge is paid."""
         return sum(minor for position, minor in self.funds.items() if position.claim == claim)
 
     def is_online(self, position: Position) -> bool:
@@ -220,7 +220,8 @@ class Bookkeeper:
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
-        """Begin a rebooking to another date: remove and return the price charges and funds of some tickets.
+        """Begin a rebooking to another occurrence: remove and return the price charges and funds of some
+        tickets.
 
         The registration `to` receives the result through `take_over`. `prices_minor` holds the tickets'
         prices by number. Fees and refunds stay in this account.

@@ -78,7 +78,7 @@ def with_fee(
 ) -> tuple[Ticket, ...]:
     """Return the tickets of a cancelled occurrence with this share of the fee applied to all but `spared`.
 
-    With `charge_now`, the fee is charged as far as it is paid; otherwise the organizer may retain it later.
+    With `charge_now`, the fee is charged up to the amount paid. Otherwise the organizer decides on it later.
     The rest of the price is promised as a refund.
     """
     available_minor = max(0, registration.spendable_minor() - registration.kept_minor())
