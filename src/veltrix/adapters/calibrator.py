@@ -47,9 +47,7 @@ class CommandCalibrator:
 
 
 async def _stop(process: asyncio.subprocess.Process) -> None:
-    """Terminate the process, and kill it after a timeout in which it can stop its servers and delete its
-    data.
-    """
+    """Terminate the process. It has `_STOP_S` to stop its servers and delete its data, and is then killed."""
     with suppress(ProcessLookupError):
         process.terminate()
         try:

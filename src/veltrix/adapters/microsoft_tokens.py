@@ -50,17 +50,17 @@ class MicrosoftTokens:
         }
         self._lock = asyncio.Lock()
         self._token = ""
-        self._renew_s = 0.0
+        self._renew_at_s = 0.0
 
     async def current(self) -> str:
         async with self._lock:
-            if time.monotonic() >= self._renew_s:
+            if time.monotonic() >= self._renew_at_s:
                 token = await self._request()
-                self._token, self._renew_s = token.access_token, time.monotonic() + token.expires_in / 2
+                self._token, self._renew_at_s = token.access_token, time.monotonic() + token.expires_in / 2
             return self._token
 
     def discard(self) -> None:
-        self._renew_s = 0.0
+        self._renew_at_s = 0.0
 
     async def _request(self) -> _Token:
         client = HttpClient(self._allowed, self._route, body_max_bytes=_MAIL_TOKEN_MAX_BYTES)

@@ -92,8 +92,8 @@ class OpenIdProvider:
         from joserfc.jwk import KeySet
 
         issuer = self._metadata["issuer"]
-        for keys_are_new in (False, True):
-            if keys_are_new or not self._keys:
+        for is_retry in (False, True):
+            if is_retry or not self._keys:
                 self._keys = await self._get(self._metadata["jwks_uri"])
             try:
                 decoded = jwt.decode(
@@ -105,7 +105,7 @@ class OpenIdProvider:
                 claims = CodeIDToken(decoded.claims, decoded.header, options, params)
                 claims.validate(self._clock.now_ms() // 1000, _LEEWAY_S)
             except (JoseError, ValueError, KeyError, TypeError) as error:
-                if keys_are_new:
+                if is_retry:
                     raise Rejected(f"the ID token of {self._issuer} is not valid: {error}") from error
             else:
                 return dict(claims)

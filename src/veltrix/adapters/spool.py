@@ -165,7 +165,7 @@ def _sync_and_rename(directory: str, open_files: Sequence[tuple[int, str, str]])
     synchronize = getattr(os, "fdatasync", os.fsync)
     advise = getattr(os, "posix_fadvise", None)
     try:
-        if advise is not None:  # starts to write all of them, so that they share commits of the journal
+        if advise is not None:  # start all writes at once, so that they share file system commits
             for descriptor, _, _ in open_files:
                 advise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
         for descriptor, _, _ in open_files:
@@ -179,6 +179,7 @@ def _sync_and_rename(directory: str, open_files: Sequence[tuple[int, str, str]])
 
 
 def _erase_group(directory: str, paths: Sequence[str]) -> None:
+    """Overwrite the files with zeros and delete them. Missing files are ignored."""
     removed = False
     for path in paths:
         try:

@@ -1,4 +1,4 @@
-"""Fetches public random values for lottery draws from drand's quicknet chain over HTTP.
+"""Fetches public random values for draws from drand's quicknet chain over HTTP.
 
 drand publishes numbered rounds, and the signature of a round is its random value. The relays that serve the
 rounds are untrusted, so each signature is verified.

@@ -1,4 +1,4 @@
-"""Verifies signatures of drand, the public randomness beacon that helps to seed ticket lotteries.
+"""Verifies signatures of drand, the public randomness beacon that helps to seed draws.
 
 The beacon publishes a BLS signature of each round's number. In its scheme `bls-unchained-g1-rfc9380`,
 signatures are points in the group G1 of the curve BLS12-381, and public keys are points in G2.
@@ -22,7 +22,7 @@ def message_point(round_number: int) -> G1Point:
 def is_valid_signature(public_key: str, round_number: int, signature: str) -> bool:
     """Verify a round's signature.
 
-    Only the canonical encoding is valid, since others would change the lottery's seed.
+    Only the canonical encoding is valid, since others would change the draw's seed.
     """
     try:
         key = G2Point.from_compressed_bytes(bytes.fromhex(public_key))  # checks the subgroup too

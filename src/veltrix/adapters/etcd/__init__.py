@@ -2,8 +2,8 @@
 
 import os
 
-# Read when gRPC is imported. Our child processes never use it, and its fork handlers write plain text into
-# the JSON log.
+# gRPC reads this variable on import. Our child processes never use gRPC, and its fork handlers write plain
+# text into the JSON log.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 from veltrix.adapters.etcd.client import EtcdClient

@@ -37,9 +37,9 @@ def plan_assignment(
     """Return the plan for member `me`, given the current `owners` and its hand-overs in progress (`leaving`).
 
     Shares differ by one at most. The larger shares go to the members that own most, so that few partitions
-    move. A partition goes only to a member that waits for it, preferably one below its share. A member may
-    not claim a partition, for example because its release is too old for the partition's decision rules. Then
-    another member gets that partition, even above its share.
+    move. A partition goes only to a member that waits for it, preferably one below its share. A member might
+    not ask for a partition, for example because its release is too old for the partition's decision rules.
+    Then another member gets that partition, even above its share.
     """
     if me not in members:
         return Plan((), ())

@@ -15,7 +15,7 @@ from typing import Final
 
 HEALTH_TICK_S: Final = 0.02
 _STALL_AVERAGE_S: Final = 1.2  # the time constant of the moving average
-_STALLED_SHARE_MAX: Final = 0.7  # a process that is stalled for more of the time is slow
+_STALLED_SHARE_MAX: Final = 0.7  # a process that is stalled for a larger share of the time is slow
 _HUNG_AFTER_S: Final = 2.5
 _SLOW_PROBATION_MIN_S: Final = 10.0
 _SLOW_PROBATION_MAX_S: Final = 600.0

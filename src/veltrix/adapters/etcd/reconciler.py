@@ -41,7 +41,8 @@ _RETRY_S: Final = 0.1
 _HAND_OVER_MAX_S: Final = 5.0
 """How long an owner may take to hand over a partition. After that it probably hangs, and loses the grant."""
 _JOIN_TIMEOUT_S: Final = 5.0
-_SLOW_NOTICE_S: Final = 1.0  # before a hand-over, so that the others can report that they are slow too
+_SLOW_NOTICE_S: Final = 1.0
+"""How long a slow member waits before it cedes partitions, so that the others can report slowness too."""
 _REJOIN_S: Final = 10.0  # after losing its lease, a process takes only partitions without an owner
 
 
@@ -314,17 +315,17 @@ class Reconciler:
 
     def _resources_to_take(self) -> list[str]:
         """Return the resources to campaign for, in the order of the claims."""
-        partitions = self._rebalance()
-        taking: list[str] = []
+        assigned_partitions = self._rebalance()
+        to_take: list[str] = []
         for claim in self._claims:
             for resource in claim.resources:
-                if resource in taking or self.cache.get(self._names.owners + resource) is not None:
+                if resource in to_take or self.cache.get(self._names.owners + resource) is not None:
                     continue
-                if resource.startswith(PARTITION_PREFIX) and resource not in partitions:
+                if resource.startswith(PARTITION_PREFIX) and resource not in assigned_partitions:
                     continue
-                taking.append(resource)
+                to_take.append(resource)
                 break
-        return taking
+        return to_take
 
     def _rebalance(self) -> set[str]:
         """Return the partitions that this member should take, and start handing over its surplus."""

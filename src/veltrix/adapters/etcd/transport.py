@@ -57,7 +57,7 @@ TXN: Final = Method("KV/Txn", rpc.TxnResponse.FromString)
 LEASE_GRANT: Final = Method("Lease/LeaseGrant", rpc.LeaseGrantResponse.FromString)
 LEASE_REVOKE: Final = Method("Lease/LeaseRevoke", rpc.LeaseRevokeResponse.FromString)
 LEASE_KEEP_ALIVE: Final = Method("Lease/LeaseKeepAlive", rpc.LeaseKeepAliveResponse.FromString)
-"""A stream of one request is a unary call on the wire, for which gRPC starts no thread."""
+"""etcd defines this method as a stream. Calling it as unary sends the same bytes, and needs no thread."""
 WATCH: Final = Method("Watch/Watch", rpc.WatchResponse.FromString, streams=True)
 MEMBER_LIST: Final = Method("Cluster/MemberList", rpc.MemberListResponse.FromString)
 STATUS: Final = Method("Maintenance/Status", rpc.StatusResponse.FromString)

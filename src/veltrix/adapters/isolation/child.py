@@ -33,7 +33,9 @@ def main(folder: str, channel_fd: str, confined_to: str, *limits: str) -> int:
     """Run tasks until one fails, and return the exit code.
 
     `limits` holds the memory limit in bytes, the file size limit in bytes, the CPU limit in seconds, and
-    optionally "background" for the lowest priority.
+    optionally "background" for the lowest priority. `confined_to` lists module names, separated by spaces. If
+    there are any, the worker can open only `folder`, the standard library and the folders in which those
+    modules are installed.
     """
     memory_bytes, file_bytes, cpu_s = map(int, limits[:3])
     os.nice(_BACKGROUND_NICENESS if limits[3:] else _NICENESS)
@@ -45,7 +47,7 @@ def main(folder: str, channel_fd: str, confined_to: str, *limits: str) -> int:
     ):
         with suppress(ValueError, OSError):  # macOS has no limit on address space
             resource.setrlimit(kind, (soft_limit, soft_limit + margin))
-    if confined_to:  # before any thread starts, which would stay unrestricted
+    if confined_to:  # this must come first, because running threads would stay unrestricted
         _confine(folder, confined_to.split())
     threading.Thread(target=_end_with_parent, args=(folder,), daemon=True).start()
     inherited_bytes = _peak_bytes()

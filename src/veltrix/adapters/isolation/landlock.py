@@ -20,8 +20,8 @@ _ASK_VERSION: Final = 1
 _RULE_PATH_BENEATH: Final = 1
 _SET_NO_NEW_PRIVS: Final = 38
 _READ: Final = 0b1100
-_FILE_ACCESS: Final = 0b1_1111_1110_1111
-"""All rights of version 1, except removing an empty folder: a worker removes its own."""
+_DENIED_FILE_RIGHTS: Final = 0b1_1111_1110_1111
+"""The rights to deny: all of version 1 except removing an empty folder, as a worker removes its own."""
 _TRUNCATE: Final = 1 << 14
 _TCP: Final = 0b11
 
@@ -42,7 +42,7 @@ def confine(readable_folders: Iterable[str | Path]) -> None:
     """
     if not (abi := version()):
         return
-    denied = struct.pack("=QQ", _FILE_ACCESS | (_TRUNCATE if abi >= 3 else 0), _TCP if abi >= 4 else 0)
+    denied = struct.pack("=QQ", _DENIED_FILE_RIGHTS | (_TRUNCATE if abi >= 3 else 0), _TCP if abi >= 4 else 0)
     ruleset = _call("syscall", _CREATE_RULESET, denied, len(denied), 0)
     for folder in readable_folders:
         descriptor = os.open(folder, os.O_RDONLY)

@@ -24,7 +24,7 @@ from veltrix.ports.isolation import Limit, Limits, Task, TaskFailed
 
 _ERROR_MAX_BYTES: Final = 2_000
 WARM_WORKER_MAX_BYTES: Final = 256 * 1024 * 1024
-_WORKER_DISK_FREE_BYTES: Final = 32 * 1024 * 1024  # with less, workers keep their files in memory
+_WORKER_DISK_FREE_BYTES: Final = 32 * 1024 * 1024  # with less free disk, workers' files are in memory
 WARM_WORKER_CPU_S: Final = 20
 _IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - only `tempfile` creates files there
 _LIMIT_BY_EXIT_CODE: Final = {

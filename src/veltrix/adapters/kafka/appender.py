@@ -176,8 +176,8 @@ class Appender:
         self._queues_to_flush.add(queue)
 
     def _flush(self) -> None:
-        dirty, self._queues_to_flush = self._queues_to_flush, set()
-        for queue in dirty:
+        queues, self._queues_to_flush = self._queues_to_flush, set()
+        for queue in queues:
             self._send(queue)
 
     def _send(self, queue: _PartitionQueue) -> None:

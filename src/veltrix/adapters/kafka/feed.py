@@ -121,14 +121,14 @@ class KafkaFeed:
                 durable_producer_config(self._settings), _settle, self._discard_producer, report_statistics
             )
         client = self._client
-        progress = (NEXT_OFFSET_HEADER, str(next_offset).encode())
+        next_offset_header = (NEXT_OFFSET_HEADER, str(next_offset).encode())
         values = [_encode_if_fits(fact) for fact in facts] or [None]
         batch = _PendingBatch(client, partition, len(values))
-        last = len(values) - 1
+        last_index = len(values) - 1
         for index, value in enumerate(values):
             headers = [_CONTENT_TYPE] if value is not None else []
-            if index == last:
-                headers.append(progress)
+            if index == last_index:
+                headers.append(next_offset_header)
             try:
                 client.produce(self._topic, value, partition=partition, on_delivery=batch, headers=headers)
             except (BufferError, KafkaException) as exception:
@@ -238,6 +238,7 @@ def _encode_if_fits(fact: NumberedFact) -> bytes | None:
 
 
 def _settle(delivered: list[_PendingBatch]) -> None:
+    """Wake the callers of `publish` whose batches have an outcome."""
     for batch in delivered:
         if not batch.done.done():
             batch.done.set_result(None)

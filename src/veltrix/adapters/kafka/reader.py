@@ -94,13 +94,12 @@ class Reader:
             if window.dropped:
                 continue
             remaining_s = deadline_s - self._loop.time()
-            if (
-                wait_s <= 0 and not has_bounds
-            ):  # without waiting, return at least what was acknowledged before this call
+            # Even a read that does not wait must return the records acknowledged before this call.
+            if wait_s <= 0 and not has_bounds:
                 _, window.known_end = await self.fetch_bounds(partition)
                 has_bounds = True
             elif remaining_s <= 0:
-                if self._outage_reason is not None:  # an empty partition, or unreachable brokers?
+                if self._outage_reason is not None:  # raise an error if the brokers are still unreachable
                     await self.fetch_bounds(partition)
                 return []
             else:
@@ -189,6 +188,7 @@ class Reader:
                     await self._assign(partition, offset)
 
     async def _assign(self, partition: int, offset: int, gap_count: int = 0) -> None:
+        """Replace the partition's window by one that begins at `offset`, and start fetching from there."""
         first, end = await self.fetch_bounds(partition)
         if not first <= offset <= end:
             self._request_topic_check()
@@ -320,6 +320,7 @@ class Reader:
         window.drop()
 
     def _pause(self, window: Window, *, paused: bool) -> None:
+        """Pause or resume fetching the window's partition."""
         window.paused = paused
         if paused:
             self._paused.add(window.partition)

@@ -37,7 +37,7 @@ class KafkaSettings:
     client_id: str = "veltrix"
     delivery_timeout_s: float = 10.0
     min_insync: int = 1
-    """Brokers that must have a command before it is acknowledged."""
+    """How many brokers must have a command before it is acknowledged."""
     meters: KafkaMeters | None = field(default=None, repr=False, compare=False)
     """Receives the statistics of the clients."""
 

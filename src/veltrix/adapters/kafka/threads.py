@@ -119,10 +119,8 @@ class PolledProducer(Generic[T]):
         except Exception:  # a bug; its appends end by their deadline
             _log.exception("the thread of a Kafka producer ended")
         finally:
-            del (
-                producer,
-                self.produce,
-            )  # the last references: the client is destroyed here, not in the event loop
+            # Drop the last references, so that the client is destroyed here and not in the event loop.
+            del (producer, self.produce)
             _call_on_loop(self._loop, _resolve, self._ended)
 
     def _poll(self, producer: Producer) -> None:

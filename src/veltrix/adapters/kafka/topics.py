@@ -162,7 +162,7 @@ async def prepare_topics(
 
 
 async def _create(admin: Admin, name: str, partitions: int, replication: int, wanted: dict[str, str]) -> None:
-    """Create a topic. If the provider alone decides about unclean elections, check the provider's choice."""
+    """Create a topic. If a hosted Kafka forbids setting unclean leader elections, check its setting."""
     try:
         await admin.create(name, partitions, replication, wanted)
     except Mismatch:
@@ -217,9 +217,8 @@ class Admin:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
-        self._last_error = last_error = deque[str](
-            maxlen=1
-        )  # the callback uses the local name, since a reference to self would delay garbage collection
+        # The callback uses the local name, since a reference to `self` would delay garbage collection.
+        self._last_error = last_error = deque[str](maxlen=1)
         overrides = {
             "log_level": _LOG_LEVEL_CRITICAL,
             "error_cb": lambda error: _remember_error(last_error, error),
@@ -368,9 +367,9 @@ class Admin:
                     )
                 except KafkaException as exception:
                     code = error_of(exception).code()
-                    if (
-                        code not in _STALE_METADATA_CODES
-                    ):  # a client without brokers reports these for every partition
+                    # A client without brokers reports stale metadata for every partition, which would
+                    # mislead.
+                    if code not in _STALE_METADATA_CODES:
                         failure = unavailable(f"{partition.topic} cannot be read", exception)
                     if code in _STALE_METADATA_CODES and timeout_s == _SHORT_TIMEOUT_S:
                         with suppress(KafkaException):

@@ -19,7 +19,7 @@ class MemoryAccess:
         self._check_open()
         if key.id in self._keys:
             raise Rejected(f"key {key.id} exists already")
-        self._keys[key.id] = replace(key, events=frozenset(), sponsors=())  # as in the databases
+        self._keys[key.id] = replace(key, events=frozenset(), sponsors=())  # the databases omit both
 
     async def find(self, key_id: str) -> ApiKey | None:
         self._check_open()

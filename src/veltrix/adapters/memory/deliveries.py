@@ -1,8 +1,8 @@
 """Queries and admin actions on the in-memory store of notices (outgoing mails and webhooks).
 
-A target is the mail server or webhook endpoint that receives a notice. An admin action ("order" in error
-messages) is a numbered task such as sending notices again. A notice's `place` is its insertion number, which
-serves as the paging cursor. The methods are documented in `ports/notification`.
+A target is the mail server or webhook endpoint that receives a notice. An admin action is a numbered task
+such as sending notices again; error messages call it an order. A notice's `place` is its insertion number,
+which serves as the paging cursor. The methods are documented in `ports/notification`.
 """
 
 from __future__ import annotations

@@ -29,15 +29,17 @@ _TRAITS: Final[dict[EventTrait, Callable[[EventSpec], object]]] = {
 
 
 def select_events(rows: Mapping[str, EventRow], query: EventQuery, after: str = "") -> list[Event]:
+    """Return the matching events in the query's order, beginning after the event with the id `after`."""
     events = [row.event for _, row in sorted(rows.items()) if _matches(row.event, query)]
     if query.having and query.distinct:
+        # Keep one event for each value of the trait, such as one for each bank account.
         events = [*{_TRAITS[query.having](event.spec): event for event in events}.values()]
     sort_key = _SORT_KEYS[query.order]
     if after:
         if after not in rows and query.order is not EventOrder.ID:
             return []
-        last = sort_key(rows[after].event) if after in rows else 0
-        events = [event for event in events if (sort_key(event), event.id) > (last, after)]
+        after_sort_key = sort_key(rows[after].event) if after in rows else 0
+        events = [event for event in events if (sort_key(event), event.id) > (after_sort_key, after)]
     return sorted(events, key=lambda event: (sort_key(event), event.id))
 
 
@@ -58,6 +60,7 @@ def _matches(event: Event, query: EventQuery) -> bool:
 
 
 def _are_answers_due(event: Event, from_ms: int, until_ms: int) -> bool:
+    """Whether the event's form answers become due for deletion within this period."""
     days = event.spec.answers_kept_days
     return (
         days is not None

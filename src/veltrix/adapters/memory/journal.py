@@ -90,13 +90,18 @@ class MemoryJournal:
         return sorted(rows, key=attrgetter("cash_position"), reverse=True)[:limit]
 
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
+        """Return totals by (event, currency).
+
+        Each event has its amounts due and refundable, over all months. The event "" has the money that
+        moved in the selected month.
+        """
         totals = defaultdict[tuple[str, str], Totals](Totals)
         for row in self._rows_of_events(selection):
             row_totals = totals_of(row.row)
-            owed = Totals(due_minor=row_totals.due_minor, refund_minor=row_totals.refund_minor)
+            balances = Totals(due_minor=row_totals.due_minor, refund_minor=row_totals.refund_minor)
             is_in_month = row.row.day.startswith(selection.month)
-            moved = row_totals._replace(due_minor=0, refund_minor=0) if is_in_month else Totals()
-            for event, change in ((row.event, owed), ("", moved)):
+            month_cash = row_totals._replace(due_minor=0, refund_minor=0) if is_in_month else Totals()
+            for event, change in ((row.event, balances), ("", month_cash)):
                 totals[event, row.currency] = totals[event, row.currency].plus(change)
         return {
             (event, currency): sums for (event, currency), sums in totals.items() if any(sums) or not event

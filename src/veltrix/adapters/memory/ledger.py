@@ -104,9 +104,9 @@ class MemoryLedger(MemoryQueries):
                 loaded.decided[command] = tables.commands[command]
         for registration in needs.registrations:
             loaded.registrations[registration] = tables.registrations.get(registration)
-        for ticket in needs.ticket_numbers:
-            owner = tables.tickets.get(ticket)  # a tuple that starts with the registration's id
-            loaded.ticket_owners[ticket] = None if owner is None else owner[0]
+        for ticket_key in needs.ticket_numbers:
+            owner = tables.tickets.get(ticket_key)  # a tuple that starts with the registration's id
+            loaded.ticket_owners[ticket_key] = None if owner is None else owner[0]
             if owner is not None:
                 loaded.registrations[owner[0]] = tables.registrations[owner[0]]
         for person in needs.people:
@@ -271,6 +271,7 @@ class MemoryLedger(MemoryQueries):
         self._closed = True
 
     def _check_log(self, log: LogIdentity) -> None:
+        """Raise `Mismatch` if the ledger was written from another log, or from one with more partitions."""
         for number, partition in self._tables.partitions.items():
             if partition.head.topic_id != log.topic_id:
                 raise Mismatch(

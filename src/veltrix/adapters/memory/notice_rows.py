@@ -2,7 +2,8 @@
 
 A notice is one outgoing mail or webhook, and its target is the mail server or webhook endpoint. A notice is
 open until it has a final status. Ordered notices are webhooks that must reach their endpoint in sequence.
-`partition` and `seq` identify the fact that caused a notice.
+`partition` and `seq` identify the fact that caused a notice. A lane is a queue of notices that takes turns
+with the other lanes (see `ports/notification/lanes.py`).
 """
 
 from __future__ import annotations
@@ -72,11 +73,12 @@ class NoticeEntry:
         return self.due_ms is not None and self.due_ms <= now_ms
 
     def blocks(self, later: NoticeEntry, now_ms: int, lane: Lane) -> bool:
-        """Return whether `later`, a mail about the same ticket order, must wait until this mail is sent.
+        """Return whether `later`, a mail about the same order, must wait until this mail is sent.
 
         A mail blocks only while it is being sent or is due soon, and only for a limited number of claims
         (each claim and its result add 2 to `fence`). A mail that waits for the sending budget blocks without
-        these limits, except that an announcement blocks only other announcements. `lane` is being served.
+        these limits, except that an announcement blocks only other announcements. `lane` is the queue from
+        which `later` is being claimed.
         """
         notice = self.notice
         other = later.notice

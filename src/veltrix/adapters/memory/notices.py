@@ -3,7 +3,8 @@
 The notification service plans notices from facts and calls `record`; a partition's position is the number of
 its last processed fact. Dispatchers `claim` due notices under a lease, send them, and report the results to
 `finish`. A target is a webhook endpoint or mail server, with a circuit breaker whose healthy state is CLOSED.
-A job (`FanOut`) plans notices for everybody at an event. `notice_rows` explains the fields of an entry.
+A job (`FanOut`) plans notices for everybody at an event. `notice_rows` explains lanes and the fields of an
+entry.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """The in-memory store of organizers' notification settings.
 
 It holds webhook endpoints and their signing secrets, suppressions (addresses that get no mail of a category),
-mail templates, and admin actions (numbered tasks for the notification service, counted as "orders"). The
-revision rises whenever an endpoint, secret or template changes, so that readers can refresh their caches.
+mail templates, and admin actions (numbered tasks for the notification service, which `counts` calls
+"orders"). The revision rises whenever an endpoint, secret or template changes, so that readers can refresh
+their caches.
 """
 
 from __future__ import annotations

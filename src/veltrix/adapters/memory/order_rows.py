@@ -1,4 +1,8 @@
-"""The in-memory store of order rows."""
+"""The in-memory store of order rows, which summarize each registration for lists, totals and search.
+
+The rows are derived from facts. A partition's cursor records how far its facts were processed; a write
+returns False if the cursor is not the expected one. `ports/order_rows.py` documents the methods.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +32,13 @@ class MemoryOrderRows:
     def __init__(self) -> None:
         self._cursors: dict[int, Cursor] = {}
         self._events: dict[str, EventChanges] = {}
+        """The latest change of each event."""
         self._rows = defaultdict[str, dict[str, OrderRow]](dict)
         self._totals = defaultdict[str, Counter[str]](Counter)
         self._texts: dict[str, StoredText] = {}
+        """The search text of each registration."""
         self._without_text = defaultdict[int, dict[str, int]](dict)
+        """By partition, the registrations that lack a search text, each with the number of its last fact."""
         self._outdated: list[str] = []
         """The events that may have outdated rows."""
         self._closed = False
@@ -150,9 +157,11 @@ class MemoryOrderRows:
         self._closed = True
 
     def _labelled(self, event: str, labels: Label) -> list[OrderRow]:
+        """Return the event's rows that have any of these labels."""
         return [row for row in self._rows[event].values() if row.labels & labels]
 
     def _invoices(self, organizer: str) -> list[tuple[str, str, str]]:
+        """Return the (event, order, day of issue) of each of the organizer's invoices."""
         return [
             (event, *invoice)
             for event, stored in self._events.items()

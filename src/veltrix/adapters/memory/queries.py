@@ -118,7 +118,7 @@ class MemoryQueries:
         return earliest
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
-        """Return the entries that take part in the event's draw (lottery)."""
+        """Return the entries that take part in the event's draw."""
         self._check_open()
         registrations = (self._tables.registrations[id_] for _, id_ in self._tables.arrivals.get(event, ()))
         return listed_draw_entries(registrations)

@@ -22,7 +22,7 @@ from veltrix.ports.ledger import Changes, EventRow, PartitionHead, guests_of, oc
 _ADMITTED = ACTIVE - UNDECIDED
 """The statuses that the databases' unique index `one_per_email` covers.
 
-It omits the `UNDECIDED` registrations, which await the organizer's approval or a lottery.
+It omits the `UNDECIDED` registrations, which await the organizer's approval or a draw.
 """
 _MAY_CHANGE_ARRIVAL = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationStatus.DECLINED}
 """The statuses in which a registration's arrival number, its position in the event's queue, is not final."""
@@ -218,6 +218,10 @@ class Tables:
             staged.pools[key] = PoolRecord(row.capacity, row.taken, ceiling)
 
     def _stage_registrations(self, staged: StagedBatch, changes: Changes) -> None:
+        """Stage the registrations and their tickets, and enforce the limit of one per e-mail address.
+
+        A registration from before the limit stays exempt, unless its person changes or it was unverified.
+        """
         for registration in changes.registrations:
             before = self.registrations.get(registration.id)
             if before is not None and (
@@ -253,6 +257,7 @@ class Tables:
             exclusive_in_batch[key] = registration.id
 
     def _stage_reserved_seats(self, staged: StagedBatch, changes: Changes) -> None:
+        """Stage the occupied seats: free those of the batch's tickets, then seat these tickets again."""
         for event, seat_key, ticket_number in occupied_seat_rows(changes):
             if event not in staged.seats:
                 stored = self.seats.get(event, {}).items()

@@ -30,7 +30,7 @@ __all__ = ["ClientResponse", "HttpClient", "NoResponse", "NotSent"]
 
 OUTBOUND_CONNECTIONS_PER_HOST: Final = 128
 _OUTBOUND_CONNECTION_IDLE_S: Final = 4.0
-"""Many servers close after 5 s; a request sent then may or may not have arrived."""
+"""Many servers close idle connections after 5 s. A request sent at that moment has an unknown outcome."""
 
 
 class NotSent(Exception):

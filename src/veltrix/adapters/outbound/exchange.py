@@ -184,6 +184,7 @@ class HttpConnection(asyncio.Protocol):
     # -- completion----------------------------------------------------------------------------------
 
     def _stop_reading(self, reason: str) -> None:
+        """Finish with the response so far if its status is enough, and otherwise fail with `reason`."""
         self._reusable = False
         if self._status and not self._needs_body:
             self._finish()

@@ -1,9 +1,9 @@
 """The adapter for the payment provider Mollie, with its hosted checkout page.
 
-The private structs mirror Mollie's JSON, and are converted to the port's types. There, a payout is Mollie's
-settlement, a movement is a change of the balance, a notice is a webhook, and a refund's `order` is our refund
-request. `account.secret` is the API key; `account.books_secret` is the organization's access token, which
-settlements and balances require. Amounts named `*_minor` are in the currency's smallest unit.
+The private structs mirror Mollie's JSON, and are converted to the port's types. In the port's terms, a payout
+is Mollie's settlement, a movement is a change of the balance, a notice is a webhook, and a refund's `order`
+is our refund request. `account.secret` is the API key; `account.books_secret` is the organization's access
+token, which settlements and balances require. Amounts named `*_minor` are in the currency's smallest unit.
 """
 
 from __future__ import annotations
@@ -485,10 +485,10 @@ class Mollie(HttpProvider):
         if not mollie_id:
             return ""
         try:
-            paid = await self._http.request("GET", f"/v2/payments/{mollie_id}", account.secret, _Payment)
+            payment = await self._http.request("GET", f"/v2/payments/{mollie_id}", account.secret, _Payment)
         except Rejected:  # it belongs to another profile of the organization
             return ""
-        return _first_string(paid.metadata, "payment")
+        return _first_string(payment.metadata, "payment")
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
@@ -520,6 +520,10 @@ def _test_mode_query(account: ProviderAccount) -> dict[str, str]:
 
 
 def _to_movements(item: _Transaction, payment: str) -> list[Movement]:
+    """Convert a balance transaction to its own movement, and one for each deduction that is not a fee.
+
+    The fee is the difference between the initial and the resulting amount that remains unexplained.
+    """
     kind = _TRANSACTION_KINDS.get(item.type, MovementKind.OTHER)
     currency = item.result_amount.currency
     at_ms = _to_ms(item.created_at)
@@ -537,6 +541,7 @@ def _to_movements(item: _Transaction, payment: str) -> list[Movement]:
 
 
 def _is_public(url: str) -> bool:
+    """Whether Mollie can probably reach this URL, judging only by its host."""
     host = urlsplit(url).hostname or ""
     try:
         return ip_address(host).is_global
@@ -623,16 +628,16 @@ def _settlement_fees(settlement: _Settlement) -> Iterator[Movement]:
 
 
 def _known_payment(payment: _Payment) -> KnownPayment:
-    status = _to_payment(payment)
+    converted = _to_payment(payment)
     return KnownPayment(
         payment.id,
         _first_string(payment.metadata, "payment"),
-        status.paid_minor,
-        status.refunded_minor,
+        converted.paid_minor,
+        converted.refunded_minor,
         payment.amount.currency,
         _to_ms(payment.created),
-        disputed=status.disputed,
-        reference=status.reference,
+        disputed=converted.disputed,
+        reference=converted.reference,
         return_url=payment.return_url or "",
         title=payment.description or "",
         payer_name=_first_string(payment.details, "consumerName", "cardHolder"),

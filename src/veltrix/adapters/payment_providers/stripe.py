@@ -1,8 +1,9 @@
 """The adapter for the payment provider Stripe, with its hosted Checkout page.
 
-The private structs mirror Stripe's JSON, and are converted to the port's types. There, a payment is a
-Checkout session, its `reference` is the payment intent's id, a movement is a balance transaction, a notice is
-a webhook, and a refund's `order` is our refund request. Amounts named `_minor` are in ISO 4217 minor units.
+The private structs mirror Stripe's JSON, and are converted to the port's types. In the port's terms, a
+payment is a Checkout session, its `reference` is the payment intent's id, a movement is a balance
+transaction, a notice is a webhook, and a refund's `order` is our refund request. Amounts named `_minor` are
+in ISO 4217 minor units.
 """
 
 from __future__ import annotations
@@ -357,7 +358,7 @@ class Stripe(HttpProvider):
             "payment_intent_data[description]": opening.title,
             "payment_intent_data[metadata][payment]": opening.id,
         }
-        if opening.email and opening.email.isascii():  # Stripe rejects non-ASCII; its page then asks
+        if opening.email and opening.email.isascii():  # otherwise Stripe's page asks for an address
             form["customer_email"] = opening.email
 
         async def create(methods: Sequence[str], key: str) -> _Session:
@@ -455,9 +456,8 @@ class Stripe(HttpProvider):
             await self._http.request("GET", f"/v1/{resource}", account.secret, _IgnoredResponse, query=query)
         if permission in _WRITE_PROBES:
             path, form = _WRITE_PROBES[permission]
-            with suppress(
-                InvalidRequest, Unavailable, OutcomeUnknown
-            ):  # only 401 and 403 mean that the key fails
+            # Only the statuses 401 and 403 mean that the key lacks the permission.
+            with suppress(InvalidRequest, Unavailable, OutcomeUnknown):
                 await self._http.request("POST", path, account.secret, _IgnoredResponse, form=form)
 
     async def noticed(
@@ -599,8 +599,9 @@ class Stripe(HttpProvider):
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
         """Create a webhook endpoint and return its signing secret, or "" if an existing one is kept.
 
-        Stripe shows a secret only once, and with a second endpoint's secret we would reject the first's
-        events.
+        Stripe shows a secret only once, so our own endpoints are replaced if their secret is not stored. An
+        endpoint that somebody else created is kept. No second one is added, because the first endpoint's
+        events would fail the check with the new secret.
         """
         existing = await self._endpoints(account, url)
         if any(
@@ -642,11 +643,10 @@ def _to_payment(session: _Session) -> ProviderPayment:
     intent = session.payment_intent
     fee_minor = None
     charge = intent.latest_charge if isinstance(intent, _Intent) else None
-    balance = charge.balance_transaction if isinstance(charge, _Charge) else None
-    if (
-        isinstance(balance, _BalanceTransaction) and balance.currency.upper() == currency
-    ):  # a fee in another currency is left unknown
-        fee_minor = from_stripe(balance.fee, currency)
+    transaction = charge.balance_transaction if isinstance(charge, _Charge) else None
+    # A fee in another currency is left unknown.
+    if isinstance(transaction, _BalanceTransaction) and transaction.currency.upper() == currency:
+        fee_minor = from_stripe(transaction.fee, currency)
     return ProviderPayment(
         session.id,
         state,
@@ -656,8 +656,8 @@ def _to_payment(session: _Session) -> ProviderPayment:
         fee_minor,
         isinstance(charge, _Charge) and charge.disputed,
         refunded_minor=from_stripe(charge.amount_refunded, currency) if isinstance(charge, _Charge) else None,
-        movements=(_to_movement(balance, default=MovementKind.PAYMENT),)
-        if isinstance(balance, _BalanceTransaction)
+        movements=(_to_movement(transaction, default=MovementKind.PAYMENT),)
+        if isinstance(transaction, _BalanceTransaction)
         else (),
         is_test=None if session.livemode is None else not session.livemode,
     )

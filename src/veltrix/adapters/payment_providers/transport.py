@@ -13,6 +13,8 @@ _PROVIDER_RESPONSE_MAX_BYTES: Final = 16 * 1024**2
 
 
 class Transport:
+    """Sends HTTP requests to the provider `name`, and translates failures to the ports' errors."""
+
     def __init__(self, name: str, route: Route = DIRECT) -> None:
         self._name = name
         self._client = HttpClient(

@@ -37,7 +37,7 @@ standbys, but no table grows."""
 _RETRY_S: Final = 0.1
 _REFUSAL_KEPT_S: Final = 2.0
 """How long one of several servers gets no login after saying that it is starting or stopping. Each refusal
-costs it a process and a TLS handshake, and a switchover waits for its shutdown."""
+costs the server a process and a TLS handshake, which delays its shutdown and so a switchover."""
 _SINGLE_ADDRESS_KEPT_S: Final = 1.0
 """How long a connection to a standby is kept if there is only one address, which may move to the primary."""
 
@@ -54,7 +54,7 @@ _STATE_WITHOUT_SYSTEM_ID: Final = _SERVER_STATE.format(system="0")
 
 
 class Recency(NamedTuple):
-    """The recency of a primary.
+    """A value that orders successive primaries: the later primary has the higher value.
 
     A lower value marks a former primary, such as one behind a network failure.
 

@@ -142,7 +142,7 @@ UPDATE notification.notices SET due_ms = $2 WHERE place IN (
 Scheduled follow-ups, such as payment reminders, keep their time until a sender first claims them
 (`fence > 0`). They have negative pseudo-partitions, up to `FOLLOW_UP_PARTITION_BASE`.
 """
-_MARK_RETURNED: Final = """
+_MARK_BOUNCED: Final = """
 WITH sent AS (
     SELECT place, status FROM notification.notices
     WHERE id = $1 AND status IN ('accepted', 'attempting') FOR UPDATE
@@ -298,7 +298,7 @@ class PostgresDeliveries:
 
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
         """Record that a mail has bounced. If `due_ms` is given, the mail is retried at that time."""
-        await self._write(_MARK_RETURNED, (notice, detail, due_ms))
+        await self._write(_MARK_BOUNCED, (notice, detail, due_ms))
 
     async def change_target(self, target: Target) -> bool:
         state = (target.name, target.state.value, target.since_ms, target.why)

@@ -80,6 +80,7 @@ WHERE $6 AND e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms <
 1. Holds past their deadline, whose full duration has also passed since their commit (`hold_ends_ms`).
 2. Holds with a later deadline whose event has ended. `ends_ms - 1` sorts them before the event's end.
 """
+# The events with more than $2 ticket numbers: those with a pending draw first, then the largest.
 _LARGE_EVENTS: Final = f"""
 SELECT e.id FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND e.partition = $1 AND c.next_seat > $2

@@ -2,7 +2,7 @@
 
 The queries need no common snapshot, because only the caller, which owns the log partition, changes these
 rows. `person` is a keyed hash that identifies a person, `arrival` orders registrations by request, and
-entries are the registrations in a lottery draw.
+entries are the registrations in a draw.
 """
 
 from __future__ import annotations
@@ -123,10 +123,9 @@ async def _load_events(fetch: _Fetch, event_ids: list[str], loaded: LoadedState)
     for row in await fetch(_EVENTS, event_ids):
         event = event_of(tuple(row))
         event_pools = pools[event.id]
-        ordered = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
-        state = EventState(
-            event, ordered, row[11], decode_code_uses(row[12])
-        )  # columns next_seat and code_uses
+        ordered_pools = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
+        # Column 11 is the next ticket number, and column 12 holds the uses of access codes.
+        state = EventState(event, ordered_pools, row[11], decode_code_uses(row[12]))
         loaded.events[event.id] = state
         if event.spec.hall is not None:
             state.load_occupancy(seat for seat, _ in await fetch(TAKEN_SEATS, event.id))

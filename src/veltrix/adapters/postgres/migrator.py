@@ -36,7 +36,7 @@ _MAY_READ: Final = "SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace 
 _STEP: Final = "SELECT version_num FROM migrations.versions"
 _HAS_VERSIONS: Final = "SELECT to_regclass('migrations.versions') IS NOT NULL"
 _HAS_FUNCTIONS: Final = "SELECT to_regclass('migrations.functions') IS NOT NULL"
-# Each of our schemas grants something, unless it was restored without its privileges.
+# Each of our schemas has privileges, unless it was restored without them.
 _LACKS_PRIVILEGES: Final = """
 SELECT EXISTS (SELECT FROM pg_namespace
     WHERE nspname IN ('ledger', 'notification', 'outreach', 'registration', 'vault') AND nspacl IS NULL)
@@ -164,7 +164,7 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
 
 
 async def _take_migration_lock(connection: Connection, database: str) -> None:
-    """Poll for the lock. A waiting statement would deadlock with an index build, which awaits its end."""
+    """Poll for the lock. A blocking wait would deadlock with the lock holder's concurrent index build."""
     for _ in range(_MIGRATION_LOCK_TIMEOUT_S):
         if await connection.fetchval("SELECT pg_try_advisory_lock($1)", _ADVISORY_LOCK_ID):
             return

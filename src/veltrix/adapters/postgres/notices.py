@@ -4,6 +4,8 @@ Planners derive notices from facts and `record` them; a partition's position is 
 processed fact. Dispatchers `claim` due notices under a lease, send them, and report the results to `finish`.
 A job (`FanOut`) plans notices for everybody at an event. The logic is in SQL functions, which take lists of
 rows as one array for each column.
+
+A lane is a queue of notices that takes turns with the other lanes (see `ports/notification/lanes.py`).
 """
 
 from __future__ import annotations
@@ -92,8 +94,8 @@ class PostgresNotices(PostgresDeliveries):
         self._clock_ahead_s = ahead_s
         self._turns = Turns()
         self._lanes: dict[str, Lane] = {}
-        """The lanes that had due notices when they were last listed, each from where it continues."""
-        self._reuse_ms = range(0)
+        """The lanes that had due notices at the last listing, each with the position of its next claim."""
+        self._lanes_valid_during_ms = range(0)
         """The times at which a claim may use `_lanes` without listing them again."""
 
     async def now_ms(self) -> int:
@@ -125,11 +127,13 @@ class PostgresNotices(PostgresDeliveries):
     ) -> list[ClaimedNotice]:
         """List the lanes, and claim from them.
 
-        While an audit or a backup holds a snapshot, the indexes keep the entries of sent notices, which a
-        listing has to pass. Such a slow listing serves several claims, which continue behind those entries.
+        While an audit or a backup holds a snapshot, the indexes keep the entries of sent notices. Listing the
+        lanes must skip these entries, which is slow. A slow listing is therefore reused for several claims.
         """
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
-        if now_ms in self._reuse_ms and (claimed := await self._claim(now_ms, limit, lease_ms, allowed)):
+        if now_ms in self._lanes_valid_during_ms and (
+            claimed := await self._claim(now_ms, limit, lease_ms, allowed)
+        ):
             return claimed
         holds = [(name, named_limit.hold) for name, named_limit in allowed.by_target.items()]
         details = LEASE_LOST, HELD_UNKNOWN, disabled_detail("")
@@ -138,7 +142,9 @@ class PostgresNotices(PostgresDeliveries):
         )
         self._lanes = {lane.name: lane for lane in (Lane(*row[1:]) for row in rows)}
         was_slow = rows and rows[0]["entries"] > NOTICE_LISTING_ENTRIES_MAX
-        self._reuse_ms = range(now_ms, now_ms + NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
+        self._lanes_valid_during_ms = (
+            range(now_ms, now_ms + NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
+        )
         return await self._claim(now_ms, limit, lease_ms, allowed)
 
     async def _claim(

@@ -1,8 +1,9 @@
 """Keeps all pools of a process that use the same servers on the newest primary.
 
 A former primary may go on answering reads, so a pool cannot notice a promotion by itself. The watch keeps a
-connection to each standby, and polls it. An address that leads to the primary may be moved to another server,
-which only a new connection shows. Logins are expensive, so the watch makes few while its heartbeat commits.
+connection to each standby, and polls it. If there is only one address, that address may move to another
+server, which only a new connection reveals. Logins are expensive, so the watch then also commits regularly on
+the known primary (the heartbeat), and logs in rarely while these commits succeed.
 
 A restore, or a promotion that is undone, can lower the timeline. The watch follows only if it finds no newer
 primary, and a synchronous standby acknowledges a commit there. Without such a standby, the process needs a
@@ -47,13 +48,15 @@ _HEARTBEAT: Final = f"{_SYNCHRONOUS_COMMIT} {BARRIER} WHERE {_NEEDS_STANDBY}"
 
 
 class Follower(Protocol):
+    """A connection pool that is told when the primary changes."""
+
     def leave_primary(self) -> None:
         """Close all connections, because they lead to a former primary."""
         ...
 
 
 class _Heartbeat:
-    """Commits on a connection to the primary. After its standby's promotion, the server cannot commit."""
+    """Commits regularly on the primary. A former primary cannot commit once its standby is promoted."""
 
     def __init__(self) -> None:
         self._link: Link | None = None
@@ -97,7 +100,7 @@ class _Heartbeat:
 
 
 class PrimaryWatch:
-    """The newest primary of some servers. `is_missing` says that a pool has searched for it in vain."""
+    """Tracks the newest primary of a set of servers. `is_missing` means that a pool has found no primary."""
 
     def __init__(self) -> None:
         self.recency = ANY_RECENCY
@@ -124,6 +127,7 @@ class PrimaryWatch:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     def _adopt(self, link: Link) -> None:
+        """Make the link's server the known primary. If the primary has changed, tell all pools to leave."""
         if self._followers and link.recency != self.recency:
             _log.warning(
                 "failover: the primary is %s:%d, on time line %d", *link.address, link.recency.timeline
@@ -133,6 +137,7 @@ class PrimaryWatch:
         self._primary, self.recency, self.is_missing = link.address, link.recency, False
 
     async def _watch(self, address: Address, settings: PostgresSettings) -> None:
+        """Check at intervals whether this address leads to a newer primary, until the task is cancelled."""
         is_only_address = len(self._tasks) == 1
         checked_recency, since_login, since_poll = ANY_RECENCY, Stopwatch(), Stopwatch()
         settings = replace(settings, connect_timeout_s=settings.connect_timeout_s * _LOGIN_TIMEOUT_SHARE)
@@ -152,7 +157,7 @@ class PrimaryWatch:
                         await heartbeat.offer(link)
                     else:
                         link.drop()
-                except TRANSIENT_ERRORS:  # usually a standby, which stays due
+                except TRANSIENT_ERRORS:  # usually a standby, which the next poll checks again
                     if is_only_address:
                         await logins.aclose()  # the address may have moved since the login began
                     continue
@@ -161,7 +166,10 @@ class PrimaryWatch:
                 checked_recency, since_login = self.recency, Stopwatch()
 
     async def _check(self, address: Address, logins: Logins) -> Link:
-        """Connect to a primary, and adopt it if it is the newest. Only a pool moves to another system."""
+        """Connect to a primary, and adopt it if it is the newest.
+
+        A server with another system identifier, as after `pg_upgrade`, is adopted only by `join`.
+        """
         min_recency = self.recency._replace(timeline=0) if self.is_missing else self.recency
         link = await logins.take_primary(address, min_recency)
         try:

@@ -79,6 +79,8 @@ SELECT data FROM unnest($2::bigint[]) AS wanted,
     LATERAL (SELECT data FROM ledger.facts WHERE partition = $1 AND seq = wanted LIMIT 1) AS fact
 ORDER BY wanted
 """
+# The offset ranges between $3 and $4 that may hold commands of the events $2: one range for each block of the
+# log with such a decision (except check-ins), and one for the commands that are not decided yet.
 _LOG_RANGES: Final = f"""
 SELECT min("offset"), max("offset") + 1 FROM ledger.decisions
 WHERE kind <> 'check_in' AND partition = $1 AND event = ANY($2::text[]) AND "offset" >= $3 AND "offset" < $4
@@ -95,6 +97,8 @@ WITH RECURSIVE names (name) AS (
 )
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name COLLATE "C" LIMIT $1
 """
+# The registrations that may mention the given people. The last column is true if the person is known to be a
+# contact or guest. It is false for edited, transferred or very old ones, which may have unhashed addresses.
 _MENTIONS: Final = """
 WITH people AS (SELECT * FROM unnest($1::text[], $2::text[]) AS pairs (event, person))
 SELECT event, subject, true FROM ledger.decisions WHERE person = ANY($2) AND (event, person) IN (TABLE people)
@@ -119,7 +123,7 @@ _REGISTRATION_PAGE: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND {_NOT_DELETED} ORDER BY arrival LIMIT $3
 """
-# Events whose draw (ticket lottery) is unfinished. `spec` holds JSON as bytes, and is searched for a marker.
+# Events whose draw is unfinished. `spec` holds JSON as bytes, and is searched for a marker.
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND position('{PENDING_DRAW}'::bytea IN e.spec) > 0 ORDER BY e.id
@@ -263,7 +267,7 @@ class PostgresQueries:
         return [decode_registration(snapshot) for (snapshot,) in rows]
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
-        """Return the entries that take part in the event's draw (lottery)."""
+        """Return the entries that take part in the event's draw."""
         listed: dict[str, Entry] = {}
         self._check_open()
         async with self._postgres.snapshot() as link:
@@ -394,23 +398,26 @@ class PostgresQueries:
     async def _read_snapshots(self, registrations: Sequence[str]) -> dict[str, bytes]:
         return dict(await self._rows(_SNAPSHOTS, registrations))
 
-    async def _shared_view(self, address: _Address) -> EventView | None:
-        """Read an event in a lane of its own, because counting a long waitlist would delay other events."""
-        return (await self._view_reads.read([address], lane=address))[address]
+    async def _shared_view(self, key: _Address) -> EventView | None:
+        """Read an event, sharing the query only with callers that ask for the same event.
 
-    async def _read_views(self, addresses: Sequence[_Address]) -> dict[_Address, EventView | None]:
-        return {address: await self._read_view(address) for address in addresses}
+        Otherwise counting one event's long waitlist would delay the others.
+        """
+        return (await self._view_reads.read([key], lane=key))[key]
 
-    async def _read_view(self, address: _Address) -> EventView | None:
+    async def _read_views(self, keys: Sequence[_Address]) -> dict[_Address, EventView | None]:
+        return {key: await self._read_view(key) for key in keys}
+
+    async def _read_view(self, key: _Address) -> EventView | None:
         """Return an event with its counts. By id, the result is cached until the partition's next batch."""
-        if isinstance(address, str):
-            cached = self._views.get(address)
+        if isinstance(key, str):
+            cached = self._views.get(key)
             if cached is not None and await self._value(_NEXT_OFFSET, cached.partition) == cached.next_offset:
                 return cached
-            rows = await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_EVENT_NOT_DELETED}", address)
+            rows = await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_EVENT_NOT_DELETED}", key)
         else:
             query = f"{_VIEW} WHERE e.organizer = $1 AND e.slug = $2 AND {_EVENT_NOT_DELETED}"
-            rows = await self._rows(query, *address)
+            rows = await self._rows(query, *key)
         return self._view(rows[0]) if rows else None
 
     def _view(self, row: Sequence[Any]) -> EventView:

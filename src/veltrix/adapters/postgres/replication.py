@@ -28,7 +28,9 @@ _HAS_SENT: Final = """
 
 
 class ServerStatus(NamedTuple):
-    """Only a standby has an `upstream`, as "host:port", and a meaningful `wal_end`."""
+    """A server's role in replication. Only a standby has an `upstream`, as "host:port", and a meaningful
+    `wal_end`.
+    """
 
     is_primary: bool
     timeline: int

@@ -83,6 +83,7 @@ async def _locked_database(
 
 
 async def _open_first(settings: PostgresSettings, *databases: str) -> Link:
+    """Connect to the first of these databases that is available."""
     *earlier, last = (replace(settings, database=database) for database in databases)
     for candidate in earlier:
         with suppress(Unavailable):

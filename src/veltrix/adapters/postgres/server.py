@@ -37,7 +37,7 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.priority import is_background
 
 _POSTGRES_BACKGROUND_SHARE: Final = 0.25  # of a pool's connections; the others are kept for requests
-POSTGRES_ANSWER_FRESH_S: Final = 1.0  # how long any successful call replaces a readiness probe
+POSTGRES_ANSWER_FRESH_S: Final = 1.0  # readiness probes send no query for so long after a success
 
 T = TypeVar("T")
 Work = Callable[[Connection], Awaitable[T]]
@@ -299,7 +299,7 @@ class Postgres:
 
     async def _take_slot(self, slots: asyncio.Semaphore, timeout_message: str) -> None:
         if not slots.locked():
-            await slots.acquire()  # a timeout here would cost more than all the rest
+            await slots.acquire()  # a slot is free, so skip the costly setup of a timeout
             return
         if self._consecutive_failures:  # the primary is missing, so a queue would only delay the error
             raise Unavailable(self._last_search_error)

@@ -26,7 +26,11 @@ _Batch = dict[tuple[K, ...], list[asyncio.Future[Mapping[K, V]]]]
 
 
 class SharedReads(Generic[K, V]):
-    """Reads values by key. `query` returns the keys that exist, and also asks the server without any key."""
+    """Reads values by key. Each lane is a separate queue of callers, with its own queries.
+
+    `query` returns the values of the keys that exist. It must contact the server even if it gets no keys,
+    because an empty query tests whether the server responds.
+    """
 
     def __init__(self, query: Callable[[Sequence[K]], Awaitable[Mapping[K, V]]]) -> None:
         self._query = query

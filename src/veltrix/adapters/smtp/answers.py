@@ -31,7 +31,7 @@ _ACCOUNT_SUBJECTS: Final = frozenset(
         "4.5",  # the server is congested
         "7.8",  # the login failed
         "2.252",  # Microsoft: the account may not use this sender address
-        "7.60",  # Microsoft: the same
+        "7.60",  # Microsoft: the account may not use this sender address
         "7.30",  # Microsoft: password logins are disabled
     }
 )
@@ -123,8 +123,8 @@ def _is_mailbox_missing(reply: SmtpReply) -> bool:
 def _is_about_mail(step: str, reply: SmtpReply, mail: Mail) -> bool:
     """Whether the reply alone proves that the recipient or the message is at fault.
 
-    Many servers check the sender only at RCPT, and then call that user unknown. After RCPT, a full or
-    disabled mailbox may be the sender's.
+    Many servers check the sender only at RCPT, so "user unknown" may then refer to the sender. After RCPT, a
+    full or disabled mailbox may be the sender's.
     """
     subject = reply.enhanced_code[2:]
     text = reply.text.lower().replace(f"<{mail.recipient.lower()}>", "")

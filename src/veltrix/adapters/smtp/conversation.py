@@ -46,7 +46,7 @@ class Conversation(asyncio.Protocol):
 
     @property
     def usable(self) -> bool:
-        """Whether another command can be sent: it is open and had no unexpected answers."""
+        """Whether another command can be sent: the connection is open and had no unexpected answers."""
         return not self._failure and not self._transport.is_closing()
 
     async def exchange(self, commands: bytes, reply_count: int, deadline_s: float) -> list[SmtpReply]:

@@ -43,7 +43,7 @@ class _Client(imaplib.IMAP4):
         super().__init__(host)
 
     def __exit__(self, *_: object) -> None:
-        """Closes the connection even if the server does not confirm the logout."""
+        """Close the connection even if the server does not confirm the logout."""
         try:
             self.logout()
         except (OSError, self.error):
@@ -148,6 +148,7 @@ def _log_in(client: _Client, account: MailAccount, token: str) -> None:
 
 
 def _read_page(client: _Client, after: InboxPosition) -> InboxPage:
+    """Read the reports among the next mails after `after`, up to the limits of one session."""
     # IMAP expects a date such as 01-Jan-2030.
     since = "-".join(formatdate(time.time() - limits.IMAP_HISTORY_DAYS * 86_400).split()[1:4])
     search_result = client.run_uid_command("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
@@ -171,6 +172,8 @@ def _fetch(client: _Client, uids: list[int], section: str) -> dict[int, bytes]:
     )
     return {
         int(uid[1]): item[1]
-        for item, rest in pairwise(data)
-        if isinstance(item, tuple) and isinstance(rest, bytes) and (uid := _UID.search(item[0] + rest))
+        for item, following in pairwise(data)
+        if isinstance(item, tuple)
+        and isinstance(following, bytes)
+        and (uid := _UID.search(item[0] + following))
     }

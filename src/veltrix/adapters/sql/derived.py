@@ -1,4 +1,8 @@
-"""What the SQL stores that are derived from facts share: their cursors, and inserts of many rows."""
+"""Shared code of the SQL stores that are derived from facts: cursors, and inserts of many rows.
+
+A partition's cursor identifies the last processed fact by its number `seq`, and by a `mark` that
+distinguishes different facts with the same number.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +40,8 @@ class DerivedStore:
         return {partition: Cursor(seq, mark) for partition, seq, mark in rows}
 
     async def reset(self, partition: int, before: Cursor) -> bool:
+        """Delete a partition's cursor and data. Return False if the stored cursor is not `before`."""
+
         async def delete(run: Run) -> bool:
             if not await run(_DELETE_CURSOR.format(self._cursor_table), partition, *before):
                 return False
@@ -49,12 +55,14 @@ class DerivedStore:
         await self._tables.close()
 
     async def _move_cursor(self, run: Run, partition: int, before: Cursor, after: Cursor) -> bool:
+        """Set a partition's cursor to `after`. Return False if the stored cursor is not `before`."""
         if before.seq:
             return bool(await run(_MOVE_CURSOR.format(self._cursor_table), partition, *after, *before))
         return bool(await run(_INSERT_CURSOR.format(self._cursor_table), partition, *after))
 
 
 def chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Split the items into pieces that are small enough for one statement."""
     return (items[start : start + _ROWS_PER_STATEMENT] for start in range(0, len(items), _ROWS_PER_STATEMENT))
 
 

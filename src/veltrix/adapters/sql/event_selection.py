@@ -23,7 +23,10 @@ WITH RECURSIVE traits (trait) AS (
 )
 SELECT (SELECT max(id) FROM {table} WHERE {where} AND {column} = trait) FROM traits
 )"""
-"""Jumps from value to value in the column's index, whereas `GROUP BY` would visit every event."""
+"""Selects the event with the greatest id for each distinct value of a column.
+
+The query jumps from value to value in the column's index, whereas `GROUP BY` would visit every event.
+"""
 
 
 class EventSelection:
@@ -42,14 +45,21 @@ class EventSelection:
         return f"SELECT count(*) FROM {self._table} WHERE {self._conditions()}"
 
     def page(self, select: str, after: str, limit: int, skip: int) -> str:
-        """Restrict `select`, which calls the table `e`, to a page. Only that page's rows are read in full."""
+        """Restrict `select`, which calls the table `e`, to a page. Only that page's rows are read in full.
+
+        The page begins after the event with the id `after`, or at the start if `after` is empty.
+        """
         column, direction = _SORT_KEYS[self._query.order]
         conditions = self._conditions()
         if after:
             last_id = self._bind(after)
-            last = last_id if column == "id" else f"(SELECT {column} FROM {self._table} WHERE id = {last_id})"
+            last_value = (
+                last_id if column == "id" else f"(SELECT {column} FROM {self._table} WHERE id = {last_id})"
+            )
             comparison = ">=" if direction == "ASC" else "<="
-            conditions += f" AND {column} {comparison} {last} AND ({column} <> {last} OR id > {last_id})"
+            conditions += (
+                f" AND {column} {comparison} {last_value} AND ({column} <> {last_value} OR id > {last_id})"
+            )
         order = f"ORDER BY {column} {direction}, id"
         bounds = f"LIMIT {self._bind(limit)} OFFSET {self._bind(skip)}"
         ids = f"SELECT id FROM {self._table} WHERE {conditions} {order} {bounds}"
@@ -58,27 +68,27 @@ class EventSelection:
     def _conditions(self) -> str:
         query = self._query
         due_from_ms, due_until_ms = query.answers_due_ms or (None, None)
-        listed = f"(SELECT value FROM {self._json_elements}(?))"
-        optional = {
+        json_list_rows = f"(SELECT value FROM {self._json_elements}(?))"
+        values_by_condition = {
             "organizer = ?": query.organizer,
             "archived = ?": query.archived,
             "first_start_ms < ?": query.starts_before_ms,
             "ends_ms > ?": query.ends_after_ms,
             "answers_due_ms >= ?": due_from_ms,
             "answers_due_ms <= ?": due_until_ms,
-            f"id IN {listed}": None if query.ids is None else json.dumps([*query.ids]),
-            f"id NOT IN {listed}": json.dumps([*query.excluded_ids]) if query.excluded_ids else None,
+            f"id IN {json_list_rows}": None if query.ids is None else json.dumps([*query.ids]),
+            f"id NOT IN {json_list_rows}": json.dumps([*query.excluded_ids]) if query.excluded_ids else None,
         }
         conditions = " AND ".join(
             condition.replace("?", self._bind(value))
-            for condition, value in optional.items()
+            for condition, value in values_by_condition.items()
             if value is not None
         )
         # Literals let PostgreSQL see how rare a status is, even in a prepared statement.
         statuses = "', '".join(sorted(status.value for status in query.statuses))
         conditions += f" AND status IN ('{statuses}')"
         if query.ended_by_ms is not None:
-            # With `ends_ms <=`, the database would read the whole past by its ends, and then sort it.
+            # With `ends_ms <=`, the database would read all past events from that index, and then sort them.
             not_over = f"{conditions} AND ends_ms > {self._bind(query.ended_by_ms)}"
             conditions += f" AND id NOT IN (SELECT id FROM {self._table} WHERE {not_over})"
         if query.having:

@@ -4,6 +4,10 @@ The journal is derived from the facts of each log partition. A partition's curso
 processed fact by its number `seq`, and by a `mark` that distinguishes different facts with the same number.
 `append` and `reset` return False if the stored cursor is not `before`. States are opaque values that the
 journal's writer keeps between batches, by subject: an event, registration or order.
+
+`journal_totals` has sums by event and month. `journal_balances` has sums over all months, by event and for
+the whole organizer (event ""). A partition's balances are current if its cursor's `summed_seq` equals its
+`seq`, and are otherwise rebuilt from the totals.
 """
 
 from __future__ import annotations
@@ -69,12 +73,13 @@ _REBUILD_BALANCES: Final = (
     WHERE partition = $1 GROUP BY organizer, currency, partition
     """,
 )
-# A reset leaves the balances, as in release 1.0.0. The partition's next cursor rebuilds them.
+# A reset does not delete a partition's balances, so they are ignored until the partition has a cursor again.
 _FROM_BALANCES: Final = """
 FROM registration.journal_balances AS balance WHERE organizer = $1
     AND EXISTS (SELECT 1 FROM registration.journal_cursors WHERE partition = balance.partition)
 """
-# $3 is 1 for all time, and 0 for the month $2.
+# The parts are: each event's amounts due and refundable; the money moved over all time, which counts if $3 is
+# 1; and the money moved in the month $2, which counts if $3 is 0. Moved money is listed under the event "".
 _TOTALS: Final = f"""
 WITH parts (event, currency, {_AMOUNTS}) AS (
     SELECT event, currency, 0, 0, due_minor, refund_minor, 0

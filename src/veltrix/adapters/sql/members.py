@@ -22,7 +22,7 @@ VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (id) DO UPDATE SET
 _SIGN_IN: Final = "SELECT token, member, expires_ms FROM registration.sign_ins"
 _ADD_SIGN_IN: Final = "INSERT INTO registration.sign_ins (token, member, expires_ms) VALUES ($1, $2, $3)"
 _NO_SPONSORS: Final = "-"
-"""Differs from the empty default, which the sessions of earlier releases have."""
+"""Stores an empty list of sponsors. "" means unknown, as in the sessions of earlier releases."""
 _SESSION: Final = "SELECT token, member, created_ms, seen_ms, agent, sponsors FROM registration.sessions"
 _ADD_SESSION: Final = """
 INSERT INTO registration.sessions (token, member, created_ms, seen_ms, agent, sponsors)

@@ -1,4 +1,8 @@
-"""The SQL store of order rows."""
+"""The SQL store of order rows, which summarize each registration for lists, totals and search.
+
+The rows are derived from facts (see `derived.py`). `labels` is a bit set of `Label`, and `figures` are the
+amounts that a row adds to its event's totals. `ports/order_rows.py` documents the methods.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +32,7 @@ VALUES {}
 ON CONFLICT (event) DO UPDATE SET seq = excluded.seq, terms = excluded.terms,
     erasure_seq = coalesce(excluded.erasure_seq, stored.erasure_seq)
 """
+# Adds `Label.OUTDATED` (1) to the rows of event $1 that have any of the labels $2.
 _OUTDATE: Final = """
 UPDATE registration.order_rows SET labels = labels | 1 WHERE event = $1 AND (labels & $2) <> 0
 """
@@ -61,12 +66,15 @@ _SELECT: Final = """
 SELECT registration, seq FROM registration.order_rows WHERE event = $1 AND (labels & $2) <> 0
 ORDER BY arrival DESC, registration DESC LIMIT $3 OFFSET $4
 """
+# Counts the orders of the people who have more than one.
 _DUPLICATES: Final = """
 SELECT coalesce(sum(orders), 0) FROM (
     SELECT count(*) AS orders FROM registration.order_rows WHERE event = $1 AND person <> ''
     GROUP BY person HAVING count(*) > 1
 ) AS people
 """
+# Rows with the same `key` are parts of one movement of money. `_MOVEMENTS` selects the first part of each
+# movement, together with the sum of all its parts.
 _PARTS: Final = "FROM registration.order_movements AS part WHERE part.event = $1 AND part.key = listed.key"
 _MOVEMENTS: Final = f"""
 SELECT content, (SELECT sum(amount_minor) {_PARTS}) FROM registration.order_movements AS listed
@@ -207,6 +215,7 @@ class SqlOrderRows(DerivedStore):
         return dict(sorted(terms.items()))
 
     async def _of_events(self, query: str, events: Collection[str]) -> list[Any]:
+        """Run a query with `IN {}` for these events, in chunks, and return all rows."""
         return [
             row
             for chunk in chunks(list(events))

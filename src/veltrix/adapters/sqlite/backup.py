@@ -51,9 +51,8 @@ def _snapshot(path: Path) -> sqlite3.Connection:
             isolation_level=None,
         )
         connection.execute("BEGIN")
-        connection.execute(
-            "SELECT count(*) FROM sqlite_master"
-        ).fetchone()  # the first read takes the snapshot
+        # The first read takes the snapshot.
+        connection.execute("SELECT count(*) FROM sqlite_master").fetchone()
     except (sqlite3.Error, MemoryError) as error:
         raise file_error(path, error) from error
     return connection

@@ -2,7 +2,8 @@
 
 A target is a webhook endpoint or mail server, with a rate limiter (`paced_ms`) and a circuit breaker whose
 healthy state is 'closed'. Ordered notices form one queue per target and event. `place` is a notice's row
-number, and `fence` rises with each claim and result, so that stale results are ignored.
+number, and `fence` rises with each claim and result, so that stale results are ignored. A lane is a queue of
+notices that takes turns with the other lanes (see `ports/notification/lanes.py`).
 
 Everything here runs inside a transaction of `SqliteNotices`. `deltas` collects the changes to the number of
 notices in each status. `defer` hands a write to the committing thread, and is used only for writes that
@@ -68,7 +69,7 @@ _EXPIRING: Final = f"""
 SELECT place, status FROM notices WHERE expires_ms > 0 AND expires_ms <= ? AND {WAITING}
 """
 _EXPIRE: Final = "UPDATE notices SET status = 'expired', due_ms = NULL, fence = fence + 1 WHERE place = ?"
-# The expression of the index `notices_by_lane`.
+# A lane's name: its priority, target and organizer. This is the expression of the index `notices_by_lane`.
 _LANE: Final = f"""
 CASE {_priority_case(Priority.URGENT)} {_priority_case(Priority.TICKET)} {_priority_case(Priority.BULK)}
 ELSE '2 ' END || {TARGET} || ' ' || organizer
@@ -215,10 +216,10 @@ def claim(
         state, _, blocked_until_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
         if blocked_until_ms > now_ms:
             continue
-        total = min(limit, len(selected) + _claim_limit(allowed.of(target), state, paced_ms, now_ms))
+        max_selected = min(limit, len(selected) + _claim_limit(allowed.of(target), state, paced_ms, now_ms))
         for lane in lanes:
-            if len(selected) < total:
-                _select_from(connection, lane, now_ms, selected, total)
+            if len(selected) < max_selected:
+                _select_from_lane(connection, lane, now_ms, selected, max_selected)
     if not selected:
         return [], connection.total_changes > changes_before
     turns.served(list(selected.values()))
@@ -258,6 +259,7 @@ def _claim_limit(target_limit: ConcurrencyLimit, state: str, paced_ms: float, no
 
 
 def _due_lanes(connection: sqlite3.Connection, now_ms: int) -> Iterator[Lane]:
+    """Yield the lanes that have a due notice, stepping through the index from one lane to the next."""
     name = ""
     while row := connection.execute(_NEXT_LANE, (name,)).fetchone():
         lane = Lane(*row)
@@ -266,7 +268,7 @@ def _due_lanes(connection: sqlite3.Connection, now_ms: int) -> Iterator[Lane]:
             yield lane
 
 
-def _select_from(
+def _select_from_lane(
     connection: sqlite3.Connection, lane: Lane, now_ms: int, selected: dict[int, Lane], total: int
 ) -> None:
     """Add the places of a lane's due notices to `selected`, until that has `total` entries.

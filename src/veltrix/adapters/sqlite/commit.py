@@ -142,6 +142,9 @@ def _insert(table: str, prefix: str, columns: str) -> str:
     return f"INSERT INTO {table} ({columns}) SELECT {', '.join(values)} FROM batch WHERE {names[0]} <> {NONE}"
 
 
+# Copies the batch's rows into their tables. A stored registration keeps the end of an unchanged hold. It
+# stays exempt from `exclusive` unless its person changes or it was unverified. `changes()` reveals a skipped
+# update: a registration's event or final arrival number changed, or a ticket belongs to another registration.
 _ROWS: Final = f"""
 {_insert("decisions", "d", _DECISION_COLUMNS)};
 {_insert("facts", "f", _FACT_COLUMNS)};
@@ -218,7 +221,7 @@ def batch_statements(
 
     Events that are unchanged from `stored_events` are not written again. `has_duplicate` is true if one of
     these commands was already decided. `now_ms` is the ledger's clock, and `steady_ms` the clock for the
-    expiry of seat holds. The trigger rejects an inconsistent batch, but checks the fence first.
+    expiry of holds. The trigger rejects an inconsistent batch, but checks the fence first.
     """
     one_per_email_events = _one_per_email_event_ids(connection, changes, stored_events)
     snapshots = _snapshots(changes)

@@ -164,6 +164,7 @@ class Database:
         return self.path.with_name(f"{self.path.name}-wal")
 
     def _prepare(self, connection: sqlite3.Connection) -> None:
+        """Create the tables of an empty file. Otherwise check the file's kind and version, and upgrade it."""
         (application_id,) = connection.execute("PRAGMA application_id").fetchone()
         (version,) = connection.execute("PRAGMA user_version").fetchone()
         (tables,) = connection.execute("SELECT count(*) FROM sqlite_master").fetchone()

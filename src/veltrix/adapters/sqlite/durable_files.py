@@ -8,13 +8,13 @@ from pathlib import Path
 
 def write_durably(path: Path, content: bytes) -> None:
     """Write a file completely or not at all, readable by its owner only."""
-    new = path.with_name(f".{path.name}.new")
-    with new.open("wb") as file:
-        new.chmod(0o600)
+    temporary = path.with_name(f".{path.name}.new")
+    with temporary.open("wb") as file:
+        temporary.chmod(0o600)
         file.write(content)
         file.flush()
         os.fsync(file.fileno())
-    new.replace(path)
+    temporary.replace(path)
     sync_directory(path.parent)
 
 

@@ -1,4 +1,7 @@
-"""Derives the columns by which events are queried from each event's `spec`."""
+"""Fills the columns that event queries filter by, from the JSON in each event's `spec`.
+
+`derived_version` is the event version from which the columns were last filled.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ WHERE id IN (SELECT id FROM events WHERE derived_version IS NOT version);
 
 
 def prepare_event_columns(connection: sqlite3.Connection) -> None:
-    """Define the statement's functions, and derive the columns of what an earlier release has written."""
+    """Define the SQL functions of `DERIVE_EVENT_COLUMNS`, and run it for rows of earlier releases."""
     connection.create_function("instant_ms", 2, instant_ms)
     connection.create_function("sha256", 1, lambda text: text and hashlib.sha256(text.encode()).hexdigest())
     connection.execute(DERIVE_EVENT_COLUMNS)

@@ -54,9 +54,9 @@ class KeyFilter:
 
     def __contains__(self, key: str) -> bool:
         key_hash = hash(key)
-        bits = _PATTERNS[key_hash >> 48 & 4_095]
+        pattern = _PATTERNS[key_hash >> 48 & 4_095]
         for words, mask in self._segments:  # noqa: SIM110 - `any` takes twice as long
-            if words[key_hash & mask] & bits == bits:
+            if words[key_hash & mask] & pattern == pattern:
                 return True
         return False
 

@@ -45,7 +45,7 @@ def layout(name: str) -> Layout:
     try:
         connection.executescript(script)
         tables = {
-            table: Table(statement, _insert_statements(connection, table), _columns(connection, table))
+            table: Table(statement, _initial_row_inserts(connection, table), _columns(connection, table))
             for table, statement in connection.execute(_TABLES).fetchall()
         }
         return Layout(script, tables, dict(connection.execute(_INDEXES).fetchall()))
@@ -107,7 +107,7 @@ def _default(definition: str) -> str:
     return definition.partition(" DEFAULT ")[2] or "NULL"
 
 
-def _insert_statements(connection: sqlite3.Connection, table: str) -> tuple[str, ...]:
+def _initial_row_inserts(connection: sqlite3.Connection, table: str) -> tuple[str, ...]:
     statements = []
     for row in connection.execute(f"SELECT * FROM {table}").fetchall():
         values = ", ".join(connection.execute("SELECT quote(?)", (value,)).fetchone()[0] for value in row)

@@ -110,6 +110,7 @@ WHERE ?6 AND e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms <
 """
     for status in ("held", "confirmed")
 )
+# The events with more than ?2 ticket numbers: those with a pending draw first, then the largest.
 _LARGE_EVENTS: Final = f"""
 SELECT e.id FROM events e JOIN counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND e.partition = ?1 AND c.next_seat > ?2

@@ -57,7 +57,7 @@ _WAITLISTED: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status = 'waitlisted' AND arrival > ? ORDER BY arrival LIMIT ?
 """
-# The registrations that take part in a ticket lottery.
+# The registrations that take part in a draw.
 _DRAW_ENTRIES: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status NOT IN ('unverified', 'refused') AND arrival > ? ORDER BY arrival LIMIT ?
@@ -125,9 +125,8 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
             continue
         event = event_of(row)
         pools = {key: Pool(capacity, taken) for key, capacity, taken in pools_of(connection, event)}
-        state = EventState(
-            event, pools, row[11], decode_code_uses(row[12])
-        )  # columns next_seat and code_uses
+        # Column 11 is the next ticket number, and column 12 holds the uses of access codes.
+        state = EventState(event, pools, row[11], decode_code_uses(row[12]))
         loaded.events[event_id] = state
         if event.spec.hall is not None:
             state.load_occupancy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))

@@ -77,7 +77,7 @@ class DataDirectoryLock:
 
 
 def published_urls(directory: str | os.PathLike[str]) -> tuple[str, str] | None:
-    """The public and the local URL of the platform that uses the directory, or used it last."""
+    """The public and the local URL of the server that uses the directory, or used it last."""
     try:
         lines = (Path(directory) / "lock").read_text("utf-8").splitlines()
     except (OSError, UnicodeDecodeError):

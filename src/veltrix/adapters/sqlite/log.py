@@ -278,16 +278,16 @@ def _ensure_identity(database: Database, partitions: int | None) -> LogIdentity:
             assert partitions is None or 1 <= partitions <= limits.PARTITIONS_MAX
             row = (os.urandom(16).hex(), partitions or 1, 0)
             connection.execute("INSERT INTO identity VALUES (?, ?, ?)", row)
-        topic_id, stored, generation = row
-        if partitions is not None and partitions < stored:
+        topic_id, stored_partitions, generation = row
+        if partitions is not None and partitions < stored_partitions:
             raise Mismatch(
-                f"{database.path} has {stored} partitions, {partitions} were requested; "
-                f"partitions can be added but not removed, set at least {stored} in log.partitions"
+                f"{database.path} has {stored_partitions} partitions, {partitions} were requested; "
+                f"partitions can be added but not removed, set at least {stored_partitions} in log.partitions"
             )
-        if partitions is not None and partitions > stored and not database.read_only:
+        if partitions is not None and partitions > stored_partitions and not database.read_only:
             connection.execute("UPDATE identity SET partitions = ?", (partitions,))
-            stored = partitions
-        return LogIdentity(topic_id, stored, generation)
+            stored_partitions = partitions
+        return LogIdentity(topic_id, stored_partitions, generation)
     finally:
         connection.close()
 

@@ -3,7 +3,7 @@
 Ada cancels a paid €40 ticket. If the terms refund 75%, its fee (`Ticket.kept_minor`) becomes €10; a fee of 0
 means a full refund. Without terms, the fee stays `UNSET` and her money is "undecided", until the organizer
 refunds it (`waive_undecided`) or keeps it (`retain_undecided`). A fee never exceeds the money paid.
-What is kept of a donation is decided in the same way, but `allocation.py` charges it as a donation.
+The retained part of a donation is decided in the same way, but `allocation.py` charges it as a donation.
 
 The functions get a registration `before` and `after` a change, such as cancelling the tickets with these
 `numbers`, and modify the tickets of `after`. The caller then runs `allocation.settle`, which sorts the money
@@ -115,7 +115,10 @@ def _charge_cancellation_fees(
 
 
 def _promise_refunds(after: Registration, numbers: Set[int], percents: Mapping[int, int]) -> None:
-    """Promise the refund of the terms for tickets that the organizer cancels, who decides about the rest."""
+    """Promise the refund that the terms give, for tickets that the organizer cancels.
+
+    The organizer decides about the rest of the price later.
+    """
     tickets = list(after.items)
     for index, ticket in enumerate(tickets):
         percent = percents.get(ticket.number)
@@ -256,7 +259,7 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
     fees = dict[int, int]()
     earlier_days = list(takewhile(lambda day: day.key != key, spec.days))
     if all(day.key != key for day in spec.held_days()):
-        earlier_days += spec.held_days()  # a day may have been held after one that fell out
+        earlier_days += spec.held_days()  # a day may have taken place after one that was missed
     refunded_days = [day for day in spec.days if day.refund or day not in earlier_days]
     used_numbers = {
         ticket.number
@@ -301,6 +304,7 @@ def refund_unused(after: Registration, spared: Set[int]) -> None:
 
 
 def set_fees(after: Registration, fees: dict[int, int]) -> None:
+    """Set the cancellation fee of each ticket in `fees`, which is keyed by ticket number."""
     after.items = tuple(
         replace(ticket, kept_minor=fees[ticket.number]) if ticket.number in fees else ticket
         for ticket in after.items

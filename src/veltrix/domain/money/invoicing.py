@@ -60,6 +60,7 @@ class InvoiceCharges(NamedTuple):
 
 
 def tickets_on(invoices: Iterable[Invoice]) -> set[int]:
+    """Return the numbers of all tickets on these invoices."""
     return {number for invoice in invoices for line in invoice.lines for number in line.ticket_numbers}
 
 
@@ -192,10 +193,10 @@ def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
 def amounts_of(
     lines: Iterable[InvoiceLine], events: Mapping[int, str] | None = None, by_rate: Collection[str] = ()
 ) -> Counter[tuple[str, int, str]]:
-    """Return the totals by event and ticket type. An invoice stays correct while these are unchanged.
+    """Return the totals by (event, VAT rate, ticket type). An invoice is correct while they are unchanged.
 
     `events` maps ticket numbers to events, for lines that name no event. The ticket types in `by_rate` have
-    a total for each VAT rate.
+    a total for each VAT rate. All other types have one total, under the rate 0.
     """
     amounts = Counter[tuple[str, int, str]]()
     for line in lines:

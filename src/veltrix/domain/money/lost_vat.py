@@ -4,7 +4,8 @@ Release 1.1.0 did not store `Event.vat`, so after a restart, the next change of 
 current rates. The facts still show each change of VAT with the organizer's choice, and the rates at which
 each ticket was first charged.
 
-Corrections are applied with `Fix.VAT_KEEPS_SPLIT`, so the splits that they changed in 1.1.0 return too.
+A split is the division of a price among VAT rates. Corrections are applied with `Fix.VAT_KEEPS_SPLIT`, which
+also restores the splits that a correction changed in 1.1.0.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from veltrix.domain.values import replace
 
 @dataclass(slots=True)
 class _Sale:
-    """A registration's account as it is stored, and with the right rates."""
+    """A registration's account in two versions: as it is `stored`, and with the `right` VAT rates."""
 
     version: int
     is_test_mode: bool
@@ -43,8 +44,9 @@ class VatReconstruction:
     def __init__(self, created: Event, survey: VatSurvey) -> None:
         self._survey = survey
         self.event = created
-        """The event with its complete history."""
+        """The event with its reconstructed VAT history."""
         self.is_restored = False
+        """Whether the facts show that the history has already been restored."""
         self._recorded_history = created.vat
         self._sales: dict[str, _Sale] = {}
         self._transferred: dict[TicketKey, Rates] = {}
@@ -61,11 +63,12 @@ class VatReconstruction:
     def restoration(self) -> RestoreVat:
         """Return the command that stores the history.
 
-        The history names no corrected types, because their outdated invoices would be replaced unasked.
+        The history's `corrected` is left empty. Otherwise the outdated invoices for those ticket types would
+        be replaced without the organizer's request.
         """
         history = self.event.vat
-        kept = tuple(map(_only_vat, history.kept[: limits.KEPT_VAT_VERSIONS_MAX]))
-        splits = tuple((rates, _only_vat(version)) for rates, version in history.splits)
+        kept = tuple(map(_with_only_vat_fields, history.kept[: limits.KEPT_VAT_VERSIONS_MAX]))
+        splits = tuple((rates, _with_only_vat_fields(version)) for rates, version in history.splits)
         return RestoreVat(replace(history, kept=kept, splits=splits, corrected=()), self.event.version)
 
     def settlements(self) -> list[tuple[SettleAccount, int]]:
@@ -88,6 +91,7 @@ class VatReconstruction:
         return 0 if sale.is_test_mode else _paid_tax(sale.right, order) - _paid_tax(sale.stored, order)
 
     def _read_event(self, after: Event, now_ms: int) -> None:
+        """Extend the reconstructed history by a change of the event, and apply corrections to all sales."""
         before, history = self.event, self.event.vat
         # Edits of a draft enter its history only on request.
         is_ignored = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
@@ -104,6 +108,11 @@ class VatReconstruction:
                 sale.right = with_corrected_rates(self.event, sale.right)
 
     def _read_sale(self, kind: FactKind, order: Registration, account: Account) -> None:
+        """Record an account's new version, and the rates that its tickets should have.
+
+        A ticket keeps its earlier rates, even if it comes from another registration by a transfer or
+        a rebooking.
+        """
         before = self._sales.get(order.id)
         earlier = before.right if before else Account(account.order)
         rates = {
@@ -112,13 +121,15 @@ class VatReconstruction:
             if _is_still_charged(charge, account)
         }
         if kind is FactKind.REGISTRATION_RECEIVED:
-            rates = _on_arrival(account, self._transferred)
+            rates = _rates_on_arrival(account, self._transferred)
         elif account.origin != earlier.origin:
-            rates = _on_arrival(account, self._survey.departures.get(account.origin, {}))
+            rates = _rates_on_arrival(account, self._survey.departures.get(account.origin, {}))
         right = with_corrected_rates(self.event, with_rates(account, rates))
         self._sales[order.id] = _Sale(order.version, order.is_test_mode, account, right)
-        gone = {ticket.number for ticket in order.items if ticket.passed_on}
-        self._transferred = rates_by_key(charge for charge in earlier.charges if charge.ticket_number in gone)
+        transferred_numbers = {ticket.number for ticket in order.items if ticket.passed_on}
+        self._transferred = rates_by_key(
+            charge for charge in earlier.charges if charge.ticket_number in transferred_numbers
+        )
         if account.rebooked and account.rebooked != earlier.rebooked:
             self._survey.departures[order.id] = rates_by_key(account.rebooked.charges) | rates_by_key(
                 earlier.charges
@@ -132,7 +143,7 @@ def _is_still_charged(charge: TicketCharge, account: Account) -> bool:
     )
 
 
-def _on_arrival(account: Account, brought: Mapping[TicketKey, Rates]) -> dict[int, Rates]:
+def _rates_on_arrival(account: Account, brought: Mapping[TicketKey, Rates]) -> dict[int, Rates]:
     """Return the rates that tickets have brought from another registration, by their new numbers."""
     return {
         charge.ticket_number: brought[key]
@@ -141,7 +152,7 @@ def _on_arrival(account: Account, brought: Mapping[TicketKey, Rates]) -> dict[in
     }
 
 
-def _only_vat(version: TicketType) -> TicketType:
+def _with_only_vat_fields(version: TicketType) -> TicketType:
     """Leave out what does not concern VAT, so that a long history fits into a command."""
     title = version.title.only(())
     return TicketType(
@@ -154,6 +165,7 @@ def _rates_by_ticket(account: Account) -> tuple[tuple[int, Rates], ...]:
 
 
 def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
+    """Return the VAT in the prices that these accounts are charged, as the event's report computes it."""
     return _tax(
         (charge.amount_minor, rates_of(type_as_sold(event, ticket_type, charge.rates)))
         for account in accounts
@@ -163,6 +175,7 @@ def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
 
 
 def _paid_tax(account: Account, order: str) -> int:
+    """Return the VAT in the money that an order has paid for tickets."""
     rates = dict(_rates_by_ticket(account))
     return _tax(
         (funds.amount_minor, rates[funds.ticket_number])
@@ -172,6 +185,7 @@ def _paid_tax(account: Account, order: str) -> int:
 
 
 def _tax(amounts: Iterable[tuple[int, Rates]]) -> int:
+    """Return the VAT contained in gross amounts, each given with its rates."""
     gross = Counter[int]()
     for amount_minor, rates in amounts:
         gross.update(split_proportionally(amount_minor, dict(rates)))

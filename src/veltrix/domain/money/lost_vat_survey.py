@@ -1,7 +1,9 @@
-"""Finds the events whose VAT release 1.1.0 may have lost, and what passed between a series' dates.
+"""Finds the events whose VAT history release 1.1.0 may have lost. `lost_vat.py` then reconstructs each.
 
-`lost_vat.py` then reconstructs each event. A series read the choice "only for later sales" from the lost
-history, so its passes and later dates could get a correction instead.
+The survey also collects what one event's facts cannot show: the VAT rates of rebooked tickets, and unintended
+corrections. A correction is a change of VAT that also applies to sold tickets. A series copies a change to
+its passes and later occurrences, and read the organizer's choice "only for later sales" from the lost
+history. So a copy could become a correction by mistake.
 """
 
 from __future__ import annotations
@@ -17,20 +19,22 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.rules_versions import Since
 
 TicketKey = tuple[str, int]
-"""A ticket's type and its position among those of that type, which it keeps in another registration."""
+"""A ticket's type and position among those of that type. Both stay the same in another registration."""
 
 
 class _SeriesChange(NamedTuple):
-    """A change of VAT in a date of a series, or in the event that sells its passes."""
+    """A change of VAT in an occurrence of a series, or in the event that sells its passes."""
 
     at_ms: int
     is_correction: bool
     event: str
     is_copy: bool
+    """Whether the change was made to the series, which copied it to this event."""
     sells_passes: bool
     rates_bp: frozenset[int]
 
     def repeats(self, first: _SeriesChange) -> bool:
+        """Whether this change is a copy of `first`. The passes may have only some of its rates."""
         has_same_rates = (
             self.rates_bp <= first.rates_bp if self.sells_passes else self.rates_bp == first.rates_bp
         )
@@ -38,13 +42,14 @@ class _SeriesChange(NamedTuple):
 
 
 class VatSurvey:
-    """Reads all facts, each partition's in order."""
+    """Collects the survey's results. Call `read` with all facts, in order within each partition."""
 
     def __init__(self) -> None:
         self.affected_events: set[str] = set()
         self.departures: dict[str, dict[TicketKey, Rates]] = {}
-        """The rates with which tickets left each registration for another date. Reconstructions fix them."""
+        """The rates of rebooked tickets, by their old registration. `VatReconstruction` corrects them."""
         self._storing_partitions: set[int] = set()
+        """The partitions that have adopted rules that store the VAT history."""
         self._changes_by_series = defaultdict[str, dict[tuple[str, int], _SeriesChange]](dict)
 
     def read(self, numbered: NumberedFact) -> None:
@@ -58,15 +63,15 @@ class VatSurvey:
 
     @cached_property
     def unintended_corrections(self) -> set[tuple[str, int]]:
-        """The event and time of each correction that only copied a change for later sales."""
+        """The event and time of each correction that copied a change meant only for later sales."""
         unintended = set()
         for changes in self._changes_by_series.values():
-            first, reached = None, set[str]()
+            original, events_with_change = None, set[str]()
             for change in sorted(changes.values()):
-                if first is None or change.event in reached or not change.repeats(first):
-                    first, reached = change, set()
-                reached.add(change.event)
-                if change.is_correction and not first.is_correction:
+                if original is None or change.event in events_with_change or not change.repeats(original):
+                    original, events_with_change = change, set()
+                events_with_change.add(change.event)
+                if change.is_correction and not original.is_correction:
                     unintended.add((change.event, change.at_ms))
         return unintended
 

@@ -57,7 +57,7 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
         lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in higher_refunds)])
         if refund_percent_at((*promised, *current_refund_terms(target, lead_ms)), now_ms) < current_percent:
             # The new date is so near that the refund would drop, so the old deadlines apply too.
-            promised += _running_steps(old_spec, old, None, now_ms)
+            promised += _steps_without_rebooking(old_spec, old, None, now_ms)
     type_pairs = [
         (old_ticket.ticket_type, new_ticket.ticket_type)
         for old_ticket, new_ticket in zip(old.rebooked_items(), new.tickets_and_donations(), strict=False)
@@ -79,23 +79,27 @@ def rebooked_ticket_terms(
     steps = _carried_steps(spec, old, ticket, target, shifts=percent == _FULL_PERCENT or not spec.has_date())
     steps = [step for step in steps if step.percent <= percent]
     if refund_percent_at(tuple(steps), now_ms) < percent:
-        steps += _running_steps(spec, old, ticket, now_ms)
+        steps += _steps_without_rebooking(spec, old, ticket, now_ms)
     return GrantedTerms(now_ms, cap_refund_deadlines(best_steps(steps), target.planned_start_ms()))
 
 
 def _carried_steps(
     spec: EventSpec, old: Registration, ticket: Ticket | None, target: EventSpec, *, shifts: bool
 ) -> list[PromisedRefund]:
+    """Return the old order's best refund steps. With `shifts`, their deadlines move to the new date."""
     # The old deadlines count from the old start minus the old lead. Shifted, they count from the new start.
     anchor_ms = spec.planned_start_ms() - ((old.payment and old.payment.lead_ms) or 0)
     shift_ms = target.planned_start_ms() - anchor_ms if shifts else 0
     return [replace(step, until_ms=step.until_ms + shift_ms) for step in best_refund_terms(spec, old, ticket)]
 
 
-def _running_steps(
+def _steps_without_rebooking(
     spec: EventSpec, old: Registration, ticket: Ticket | None, now_ms: int
 ) -> list[PromisedRefund]:
-    """Return the refunds that staying would give. At a postponed date, only an offer runs out."""
+    """Return the refund steps that the order would have if it stayed at its old occurrence.
+
+    If that occurrence is postponed, the current percentage never expires, but a full refund offer does.
+    """
     steps = list(best_refund_terms(spec, old, ticket))
     if not spec.has_date():
         percent = cancellation_refund_percent(replace(spec, full_refund=None), old, now_ms, ticket)

@@ -2,7 +2,7 @@
 
 A registration holds tickets and can change hands, whereas an order stays with its buyer. If Ada transfers her
 registration to Bo and he adds a dinner, the ticket still belongs to Ada's order, and the dinner to a new
-order of Bo. An order can span several dates of a series, and keeps its id when tickets are rebooked.
+order of Bo. An order can span several occurrences of a series, and keeps its id when tickets are rebooked.
 
 `holder` is the holder version, a counter that starts at 1 and rises with each transfer.
 

@@ -4,7 +4,7 @@ A reference has four characters of the event's hash, the number of the registrat
 check character. The alphabet has 23 characters that cannot be confused. Because 23 is prime, the check
 detects every single wrong character and every swap of neighbours.
 
-If Ada passes her registration on to Ben, a refund must still go to whoever paid. So each holder has their own
+If Ada transfers her registration to Ben, a refund must still go to whoever paid. So each holder has their own
 order id and reference. Ada's reference has 10 characters, or 12 for a very high ticket number. Ben's has 13,
 and also encodes that he is the second holder.
 """
@@ -151,10 +151,13 @@ def _holder_orders(registration: Registration) -> list[str]:
 
 
 def _reference_number(registration: Registration, holder_index: int) -> int:
-    ticket = registration.items[0].number  # tickets come before add-ons
+    """Return the number that a reference encodes. `holder_index` is 0 for the first holder."""
+    ticket_number = registration.items[0].number  # tickets come before add-ons
     if not holder_index:
-        return ticket
-    number: int = _LATER_HOLDER_BASE + (ticket * _HOLDERS_PER_TICKET + holder_index) % _LATER_HOLDER_BASE
+        return ticket_number
+    number: int = (
+        _LATER_HOLDER_BASE + (ticket_number * _HOLDERS_PER_TICKET + holder_index) % _LATER_HOLDER_BASE
+    )
     return number
 
 
@@ -173,6 +176,7 @@ def _encode(event: str, number: int) -> str:
 
 
 def _decode(normalized: str, event: str) -> int | None:
+    """Return the number in a normalized reference, or None if it is invalid or for another event."""
     body, check = normalized[:-1], normalized[-1:]
     if (
         len(normalized) not in _LENGTHS
@@ -204,6 +208,7 @@ def _event_part(event: str) -> str:
 
 
 def _digits(number: int, chars: int) -> str:
+    """Write a number with exactly `chars` characters of the alphabet."""
     digits = ""
     for _ in range(chars):
         number, digit = divmod(number, _BASE)

@@ -99,7 +99,7 @@ def quote(
     )
     remaining = Counter(free)
     granted = []
-    waiting = set()
+    waitlisted_addons = set()
     remaining.subtract(
         pool for ticket_type in filter(None, map(spec.ticket_type, type_keys)) for pool in ticket_type.pools
     )
@@ -111,11 +111,13 @@ def quote(
             elif spec.waitlist is None:
                 continue
             else:
-                waiting.add((index, addon.key))
+                waitlisted_addons.add((index, addon.key))
             addons.append(addon.key)
         granted.append(TicketChoice(key, tuple(addons), ticket.chosen_minor))
     lines = price_lines(spec, granted, applied, now_ms)
-    return Quote([line._replace(waits=(line.ticket, line.ticket_type.key) in waiting) for line in lines])
+    return Quote(
+        [line._replace(waits=(line.ticket, line.ticket_type.key) in waitlisted_addons) for line in lines]
+    )
 
 
 def price_lines(
@@ -220,10 +222,10 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
         for day in spec.days
         if (day.refund or not day.cancelled) and spec.day_admits(day.key, (ticket_type.key,))
     ]
-    missed = sum(is_reached(end_ms, spec.schedule_time_ms(bought_ms)) for end_ms in ends_ms)
-    if missed == len(ends_ms):
+    missed_days = sum(is_reached(end_ms, spec.schedule_time_ms(bought_ms)) for end_ms in ends_ms)
+    if missed_days == len(ends_ms):
         return ticket_type
-    missed_minor = part_minor(ticket_type.price_minor, missed, len(ends_ms), ticket_type.currency)
+    missed_minor = part_minor(ticket_type.price_minor, missed_days, len(ends_ms), ticket_type.currency)
     return replace(ticket_type, price_minor=ticket_type.price_minor - missed_minor)
 
 
@@ -260,13 +262,13 @@ def _covered_tickets(
 def is_code_used_for(applied: AppliedCode, ticket_type: TicketType, addons: Iterable[str] = ()) -> bool:
     """Whether a ticket of this type, with these add-ons, counts as a use of the code."""
     code = applied.code
-    if _is_skipped(code, ticket_type):
+    if _discount_excludes(code, ticket_type):
         return code.locks and (applied.counts_donations or not ticket_type.is_donation)
     return any(code.applies_to((key,)) for key in (ticket_type.key, *addons))
 
 
-def _is_skipped(code: AccessCode, ticket_type: TicketType) -> bool:
-    """Whether the code names no types, and would have to name this donation or group to lower its price."""
+def _discount_excludes(code: AccessCode, ticket_type: TicketType) -> bool:
+    """Whether a code for all ticket types gives no discount on this one, which is a donation or a group."""
     skips_group = ticket_type.admits > 1 and code.discount is not None and code.discount.skips_groups
     return not code.ticket_types and (ticket_type.is_donation or skips_group)
 
@@ -278,7 +280,7 @@ def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: i
     )
     if code is None or code.discount is None or not code.applies_to((ticket_type.key,)):
         return full_minor
-    return full_minor if _is_skipped(code, ticket_type) else code.discount.applied(full_minor)
+    return full_minor if _discount_excludes(code, ticket_type) else code.discount.applied(full_minor)
 
 
 def sells_at(ticket_type: TicketType, price_minor: int) -> bool:
@@ -323,7 +325,7 @@ def ticket_types_across_steps(
 
 def steps_with_room(spec: EventSpec, tickets: Sequence[str], free: Mapping[str, int]) -> tuple[str, ...]:
     """Return a price step with a `free` seat, on sale or not, for each ticket that is already paid by a pass
-    or at another date.
+    or at another occurrence.
 
     If no step has room, the ticket keeps its type.
     """

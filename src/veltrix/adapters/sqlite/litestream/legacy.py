@@ -38,8 +38,8 @@ from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, S3Stora
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
-_REPLICA_LOCK_S: Final = 3.0  # writers wait for a checkpoint; less than their busy timeout
-_REPLICA_SNAPSHOT_ROUND_S: Final = 300.0  # a WAL waits no longer for its snapshot to begin
+_REPLICA_LOCK_S: Final = 3.0  # how long a WAL restart may block writers; less than their busy timeout
+_REPLICA_SNAPSHOT_ROUND_S: Final = 300.0  # how long a WAL restart waits for a due snapshot to begin
 
 VERSION: Final = (0, 5, 10)
 # Patterns in Litestream's log. Compaction level 9 is a full snapshot, and level 1 merges recent uploads.

@@ -33,7 +33,7 @@ def read_manifest(log: Path) -> Manifest | None:
 
 def write_manifest(log: Path, manifest: Manifest) -> None:
     with closing(connect_existing(log)) as connection:
-        connection.execute("PRAGMA synchronous = NORMAL")  # only the replica needs it
+        connection.execute("PRAGMA synchronous = NORMAL")  # the manifest need not be durable locally
         connection.execute("CREATE TABLE IF NOT EXISTS replica_manifest (at_ms INTEGER, transactions TEXT)")
         connection.execute(
             "REPLACE INTO replica_manifest (rowid, at_ms, transactions) VALUES (1, ?, ?)",

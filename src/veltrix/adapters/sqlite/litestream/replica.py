@@ -36,7 +36,7 @@ COMPLETE_SUFFIX: Final = ".complete"
 class Superseded(Exception):
     """Another server was restored from the replica and now owns it.
 
-    It has this server's data up to `until_ms`.
+    The other server has this server's data up to `until_ms`.
     """
 
     def __init__(self, until_ms: int) -> None:

@@ -28,8 +28,8 @@ from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
 REPLICA_RETRY_S: Final = 3.0
 _REPLICA_RETRY_MAX_S: Final = 300.0
-_REPLICA_FENCE_S: Final = 3.0  # a server looks for its successor so soon after a change
-_REPLICA_IDLE_FENCE_S: Final = 60.0
+_OWNER_CHECK_AFTER_CHANGE_S: Final = 3.0  # between checks for a successor while data changes
+_OWNER_CHECK_IDLE_S: Final = 60.0
 _REPLICA_STOP_S: Final = 20.0
 
 _LEDGER: Final = "ledger.db"
@@ -89,6 +89,7 @@ class Replicator:
                 status.expiry_error = str(error)
 
     def _run(self) -> None:
+        """Run one session after the other, with a pause after each failure, until stopped or superseded."""
         backoff_s = REPLICA_RETRY_S
         while not self._stopping.is_set():
             began_s = time.monotonic()
@@ -134,6 +135,7 @@ class Replicator:
         return Session(last_session.generation, max(_now_ms(), last_session.started_ms + 1), replica.log_id())
 
     def _replicate(self, uploader: _Uploader) -> None:
+        """Upload in rounds and keep the WALs short meanwhile. One last round follows a request to stop."""
         is_last = False
         while not is_last:
             began_s = time.monotonic()
@@ -222,7 +224,7 @@ class _Uploader:
                 if self._is_published and self.session not in sessions:
                     raise Mismatch(f"the replica has disappeared from {storage.url}")
         if is_due:
-            self._ownership_check_due_s = time.monotonic() + _REPLICA_IDLE_FENCE_S
+            self._ownership_check_due_s = time.monotonic() + _OWNER_CHECK_IDLE_S
 
     def _upload_databases(self, now_ms: int, *, is_last: bool) -> None:
         """Upload the changed databases, and then the log with the manifest.
@@ -240,7 +242,7 @@ class _Uploader:
             self._ledger_due_s = time.monotonic() + limits.REPLICA_LEDGER_SYNC_S
         if self.transactions != self._manifest_transactions or self._has_changed(LOG):
             self._ownership_check_due_s = min(
-                self._ownership_check_due_s, time.monotonic() + _REPLICA_FENCE_S
+                self._ownership_check_due_s, time.monotonic() + _OWNER_CHECK_AFTER_CHANGE_S
             )
             write_manifest(self._paths[LOG], Manifest(now_ms, self.transactions))
             self._upload(LOG)

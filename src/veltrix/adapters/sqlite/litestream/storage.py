@@ -25,7 +25,7 @@ from veltrix.ports.errors import Unavailable
 if TYPE_CHECKING:
     from paramiko import SFTPClient
 
-_REPLICA_SILENCE_S: Final = 10.0  # then the storage counts as unreachable
+_REPLICA_SILENCE_S: Final = 10.0  # a storage that is silent for so long counts as unreachable
 
 _DISK_MARKER: Final = "veltrix-replica"
 _BUCKET_AT_PROVIDER: Final = re.compile(
@@ -65,7 +65,7 @@ class Storage(ABC):
         self._connection.close()
 
     def yield_connection(self) -> None:
-        """Make room for the connection of a Litestream command."""
+        """Close our connection if the server allows only few, so that a Litestream command can connect."""
         if self.has_few_connections:
             with self._lock:
                 self.close()
@@ -132,6 +132,7 @@ class DirectoryStorage(Storage):
 
     @contextmanager
     def _root(self) -> Iterator[Path]:
+        """Yield the replica's directory, and translate `OSError` to `Unavailable`."""
         try:
             yield Path(self.url)
         except OSError as error:
@@ -139,7 +140,7 @@ class DirectoryStorage(Storage):
 
 
 class SftpStorage(Storage):
-    has_few_connections = True  # Hetzner admits ten, of which a running server holds nine
+    has_few_connections = True  # Hetzner allows ten connections, and a running server uses nine
 
     def prepare(self, folder: str, *, is_new: bool) -> None:
         with self._request(folder) as (client, path):
