@@ -1,7 +1,8 @@
 """Provides the wall clock time, and detects wrong clocks.
 
 A process normally uses its machine's clock. In a cluster, each process measures its offset from the ledger's
-clock (PostgreSQL) and shares it through etcd. A process that disagrees with the majority uses their time.
+clock (PostgreSQL) and shares it through etcd. A process that disagrees with the majority uses the majority's
+time.
 """
 
 from __future__ import annotations

@@ -116,6 +116,8 @@ WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d
 ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 """
 _FACTS_AT: Final = "SELECT data FROM facts WHERE id IN (SELECT value FROM json_each(?)) ORDER BY id"
+# The offset ranges between ?3 and ?4 that may hold commands of the events ?2: one range for each block of the
+# log with such a decision (except check-ins), and one for the commands that are not decided yet.
 _LOG_RANGES: Final = f"""
 SELECT min(id) & {NUMBER_MASK}, (max(id) & {NUMBER_MASK}) + 1 FROM decisions
 WHERE kind <> 'check_in' AND event IN (SELECT value FROM json_each(?2))
@@ -133,6 +135,8 @@ WITH RECURSIVE names (name) AS (
 )
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name LIMIT ?
 """
+# The registrations that may mention the given people. The last column is true if the person is known to be a
+# contact or guest. It is false for edited, transferred or very old ones, which may have unhashed addresses.
 _MENTIONS: Final = f"""
 WITH people AS (SELECT value ->> 0 AS event, value ->> 1 AS person FROM json_each(?1))
 SELECT event, subject, true FROM decisions
@@ -282,7 +286,7 @@ class SqliteQueries:
         return matches
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
-        """Return the entries that take part in the event's draw (lottery)."""
+        """Return the entries that take part in the event's draw."""
         listed: dict[str, Entry] = {}
         async with self._snapshots.scan() as connection:
             with closing(connection.execute(_DRAW_ENTRIES, (event,))) as rows:
@@ -414,7 +418,7 @@ class SqliteQueries:
                     await asyncio.sleep(0)
 
     def row_count(self) -> int:
-        """Return the number of `rows`."""
+        """Return how many rows the method `rows` yields."""
         return sum(
             self._snapshots.rows(f"SELECT count(*) FROM {table}", ())[0][0] for table, _ in _AUDIT_QUERIES
         )

@@ -1,8 +1,8 @@
 """Converts domain values to rows of the ledger's tables (`sql/ledger.sql`), and back.
 
-A decision is the outcome of one command in the log. Their row ids combine the partition (high bits) with the
-log offset or sequence number (low bits). Facts and registrations are stored as compressed JSON
-(`compression.py`).
+A decision is the outcome of one command in the log. The row ids of decisions and facts combine the partition
+(high bits) with the log offset or sequence number (low bits). Facts and registrations are stored as
+compressed JSON (`compression.py`).
 """
 
 from __future__ import annotations

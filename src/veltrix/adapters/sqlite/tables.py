@@ -27,7 +27,7 @@ class TablesFile(FileStore):
         super().__init__(database)
         self._group: list[Statement] = []
         self._commit: asyncio.Task[list[list[Any]]] | None = None
-        """Commits `_group`. None once the group takes no more statements."""
+        """The task that commits `_group`; None once the group takes no more statements."""
 
     async def read(self, query: str, *values: Any) -> list[Any]:
         return self._snapshots.rows(_to_sqlite(query), values)
@@ -107,5 +107,5 @@ class OutreachFile(TablesFile):
 @lru_cache(maxsize=256)
 def _to_sqlite(statement: str) -> str:
     """Translate a PostgreSQL statement: `$1` becomes `?1`, and schema prefixes are removed."""
-    statement = statement.replace("string_agg(", "group_concat(")  # the only name before SQLite 3.44
+    statement = statement.replace("string_agg(", "group_concat(")  # SQLite before 3.44 lacks the first
     return re.sub(r"\b(registration|outreach)\.", "", statement).replace("$", "?")

@@ -26,6 +26,7 @@ _UPLOADS: Final = f"SELECT DISTINCT organizer, about FROM documents WHERE kind =
 
 
 def stored_names(directory: Path) -> set[str]:
+    """Return the names of the uploaded files that are on disk."""
     return {path.name for path in (directory / FILES).glob("[!.]*")}
 
 

@@ -72,23 +72,23 @@ class SqliteVault(FileStore):
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
         """Create `count` keys, and return them with their ids once they are durable."""
-        random = os.urandom(count * KEY_BYTES)
-        keys = [random[start : start + KEY_BYTES] for start in range(0, len(random), KEY_BYTES)]
+        random_bytes = os.urandom(count * KEY_BYTES)
+        keys = [random_bytes[start : start + KEY_BYTES] for start in range(0, len(random_bytes), KEY_BYTES)]
         async with self._writer.transaction() as connection:
-            (last,) = connection.execute(_MAX_KEY_NUMBER).fetchone()
-            if last is None:
+            (last_number,) = connection.execute(_MAX_KEY_NUMBER).fetchone()
+            if last_number is None:
                 # 31 random bits above a 32-bit counter fit into SQLite's signed 64-bit integers.
-                last = int.from_bytes(os.urandom(4), "big") >> 1 << _NUMBER_BITS
+                last_number = int.from_bytes(os.urandom(4), "big") >> 1 << _NUMBER_BITS
             # sqlite3 binds a bytearray in a quarter of the time that bytes take.
-            rows = [(number, bytearray(b"\x01" + key)) for number, key in enumerate(keys, last + 1)]
+            rows = [(number, bytearray(b"\x01" + key)) for number, key in enumerate(keys, last_number + 1)]
 
             def insert(connection: sqlite3.Connection) -> None:
-                connection.execute(_RECLAIM, (last,))
+                connection.execute(_RECLAIM, (last_number,))
                 for statement, values in bulk_inserts("INSERT INTO keys", rows):
                     connection.execute(statement, values)
 
             self._writer.defer(insert)
-        return [(f"{KEY}{number:032x}", key) for number, key in enumerate(keys, last + 1)]
+        return [(f"{KEY}{number:032x}", key) for number, key in enumerate(keys, last_number + 1)]
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
         return dict(self._snapshots.rows(_GET, (_json(_numbers(key_ids)),)))
@@ -123,6 +123,7 @@ class SqliteVault(FileStore):
                 return
 
     async def _truncate(self) -> bool:
+        """Try to empty the write-ahead log, and return whether that succeeded."""
         try:
             async with self._writer.lock:
                 await self._writer.truncate_wal()

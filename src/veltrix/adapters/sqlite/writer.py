@@ -301,9 +301,8 @@ class Writer:
             return Rejected(f"{self._name} cannot store it: {error}")
         except (sqlite3.Error, MemoryError) as error:
             code = getattr(error, "sqlite_errorcode", -1) & 0xFF
-            if (
-                code in _NOT_COMMITTED_CODES or code == sqlite3.SQLITE_ERROR
-            ):  # SQLITE_ERROR is raised before anything is written
+            # SQLITE_ERROR is raised before anything is written.
+            if code in _NOT_COMMITTED_CODES or code == sqlite3.SQLITE_ERROR:
                 return Unavailable(f"{self._name}: {error}")
             return OutcomeUnknown(f"{self._name}: {error_text(error)}")
         except Exception as error:  # report any error to the event loop and keep the thread alive

@@ -1,4 +1,4 @@
-"""Apple's push service (APNs), which asks iPhones to fetch a changed pass."""
+"""Apple's push service (APNs), which asks iPhones to fetch a changed wallet pass."""
 
 from __future__ import annotations
 

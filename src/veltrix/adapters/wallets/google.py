@@ -94,6 +94,7 @@ class GoogleObjects:
         return self._token
 
     def _assertion(self) -> str:
+        """Return the signed JWT that the service account exchanges for an access token."""
         from joserfc import jwt  # takes long to import
         from joserfc.jwk import RSAKey
 

@@ -157,7 +157,7 @@ def pickled(value: object) -> bytes:
 
 
 def unpickled(content: bytes) -> Any:
-    return pickle.loads(content)  # noqa: S301 - both processes are parts of one platform
+    return pickle.loads(content)  # noqa: S301 - both processes are parts of one server
 
 
 class RemotePort:

@@ -18,8 +18,8 @@ from veltrix.domain import limits
 from veltrix.observability.merged import Values
 from veltrix.ports.errors import Unavailable
 
-_PROCESS_STARTS_MAX: Final = 3  # failed starts of a child process before the platform gives up
-METRICS_WAIT_S: Final = 2.0  # for the values of other processes
+_PROCESS_STARTS_MAX: Final = 3  # failed starts of a child process before the server gives up
+METRICS_WAIT_S: Final = 2.0  # how long to wait for the metrics of another process
 
 _decode_values: Final = msgspec.msgpack.Decoder(Values).decode
 

@@ -77,6 +77,7 @@ def outdated_databases(directory: Path) -> list[str]:
 
 
 def is_log_outdated(directory: Path) -> bool:
+    """Whether another database has a newer stamp than the log allows."""
     return max(stamp_of(directory / name).number for name in _COMPARED) >= _valid_stamps(directory).stop
 
 
