@@ -21,15 +21,15 @@ _log = get_logger("http")
 
 _SWEEP_BATCH: Final = 1_000
 """How many connections are checked before yielding to the event loop."""
-_EVICTION_FRACTION: Final = 0.05  # of the limit; evicted at once, because finding idle ones is slow
+_EVICTION_FRACTION: Final = 0.05  # this share of the limit is closed at once, because searching is slow
 # How long to skip the search for idle connections after it has found none.
 _EVICTION_PAUSE_S: Final = 0.1
 _REFUSED_IDLE_S: Final = 5.0
-_FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too
+_FILES_RESERVED: Final = 200  # databases, mails and webhooks need files, too
 _FILES_RESERVED_SHARE: Final = 0.1  # a further share of file descriptors that connections may not use
-_CONNECTIONS_REFUSED_MAX: Final = 32  # these still get an answer, further ones are closed at once
+_CONNECTIONS_REFUSED_MAX: Final = 32  # this many get an error response; more are closed at once
 _CONNECTION_SWEEP_S: Final = 2.0
-_CONNECTIONS_QUIET_S: Final = 300.0  # the warning about dropped connections ends after so long without one
+_CONNECTIONS_QUIET_S: Final = 300.0  # a warning ends when no connection was dropped for this long
 _SLOW_CLIENTS_REPORT_MIN: Final = 10  # fewer slow clients cause no warning
 _DIAGNOSES: Final = {
     "full": (
@@ -86,7 +86,7 @@ def max_connections(files: int | None) -> int:
     """Return the connection limit, reserving some descriptors for databases, mail and webhooks."""
     if files is None:
         return limits.CONNECTIONS_MAX
-    reserved = min(files // 2, _FILES_OF_PROCESS + int(files * _FILES_RESERVED_SHARE))
+    reserved = min(files // 2, _FILES_RESERVED + int(files * _FILES_RESERVED_SHARE))
     return max(1, min(limits.CONNECTIONS_MAX, files - reserved))
 
 
@@ -257,6 +257,7 @@ class Connections:
     def _close(
         self, connection: Connection, reason: str = "", final_response: bytes = b"", *, at_once: bool = False
     ) -> None:
+        """Close a connection, and count it under `reason` if there is one. `at_once` discards unsent data."""
         if reason:
             self._count(reason)
         if at_once:

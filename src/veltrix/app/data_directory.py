@@ -125,7 +125,7 @@ class DataDirectory:
         return file.read_text("utf-8").strip() if file.exists() else ""
 
     def note_version(self) -> None:
-        """Record that this version converts the data, so that a later backup is no way back."""
+        """Record that this version has used the data. An earlier version may be unable to read it now."""
         if self.version != veltrix.__version__:
             write_durably(self.path / _VERSION, f"{veltrix.__version__}\n".encode())
 

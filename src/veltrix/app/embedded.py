@@ -1,4 +1,4 @@
-"""Assembles the whole platform on SQLite for one machine (`veltrix serve`).
+"""Assembles the whole server on SQLite for one machine (`veltrix serve`).
 
 The registration service serves HTTP and appends commands to the log. The processing service decides (accepts
 or refuses) them, and stores the results in the ledger. The notification service sends notices: mails and
@@ -178,8 +178,7 @@ class _Stores:
     async def append_all(self, partition: int, records: Sequence[Record]) -> Appended:
         """Append some records to the log, and return the position of the first one."""
         appended = await self.log.append_all(partition, records)
-        # Shift the offset as `with_generation_offsets` does: each replacement of the log starts at a higher
-        # base.
+        # As in `with_generation_offsets`, each replacement of the log starts at a higher offset.
         base = first_offset(self.log.identity.generation)
         return Appended(partition, base + appended.offset, appended.append_ms)
 
@@ -223,7 +222,7 @@ class _Stores:
 
 @asynccontextmanager
 async def embedded(config: Config, port: int, http: HttpProcesses | None = None) -> AsyncIterator[Platform]:
-    """Build the platform on the data directory of `config`, for `port`, and close it on exit.
+    """Build the server on the data directory of `config`, for `port`, and close it on exit.
 
     If `http` is given, those child processes serve requests. The caller must hold the directory's lock.
     Raises `Mismatch` if the files do not belong together.

@@ -185,13 +185,12 @@ async def open_etcd(config: Config, stack: AsyncExitStack) -> EtcdClient:
 
 
 async def log_of_ledger(postgres: Postgres) -> tuple[str | None, int]:
-    """Return the topic id and generation of the log that the ledger belongs to; (None, 0) for a new
-    ledger.
+    """Return the topic id and generation of the ledger's log.
+
+    Return (None, 0) if the ledger is new, or if `veltrix move` has not finished filling it.
     """
     head = max(await PostgresLedger(postgres).heads(), key=lambda head: head.next_offset, default=None)
-    if head is None or head.topic_id.startswith(
-        MOVING_TOPIC_PREFIX
-    ):  # MOVING marks an unfinished `veltrix move`
+    if head is None or head.topic_id.startswith(MOVING_TOPIC_PREFIX):
         return None, 0
     return head.topic_id, generation_of(head.next_offset)
 

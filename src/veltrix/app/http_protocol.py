@@ -1,8 +1,8 @@
 """An HTTP/1.1 protocol implementation for Uvicorn's server.
 
-With Uvicorn's own protocol, a buyer costs 19 % more CPU time. Here a response is one write, and there are no
-timers, because `Connections` closes idle connections. Applications must send a correct Content-Length, or
-none.
+With Uvicorn's own protocol, serving a buyer takes 19 % more CPU time. Here a response is one write, and there
+are no timers, because `Connections` closes idle connections. Applications must send a correct Content-Length,
+or none.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from veltrix.domain import limits
 from veltrix.foundation.web.requests import CLIENT_CLOSED
 from veltrix.foundation.web.shared_content import REPEATABLE, Repeat
 
-_CONNECTION_LINGER_S: Final = 5.0  # clients that still send read their answer meanwhile
-_FINISHED_FILES_MAX: Final = 64  # responses that the HTTP protocol keeps to repeat them
+_CONNECTION_LINGER_S: Final = 5.0  # gives a client that is still sending time to read its response
+_CACHED_RESPONSES_MAX: Final = 64
 
 _STATUS_LINES: Final = {
     status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n".encode() for status in HTTPStatus
@@ -237,7 +237,7 @@ class StaticResponseCache:
 
     def store(self, scope: Scope, response: bytes, new_trace_id: Repeat, server_headers: object) -> None:
         """Cache a response, split at its trace id so that `find` can insert a new one."""
-        if server_headers != self._server_headers or len(self._responses) >= _FINISHED_FILES_MAX:
+        if server_headers != self._server_headers or len(self._responses) >= _CACHED_RESPONSES_MAX:
             self._server_headers, self._responses = server_headers, {}
         key = self._key(scope, dict(scope["headers"]))
         self._responses[key] = _TRACE_ID.split(response, maxsplit=1), new_trace_id

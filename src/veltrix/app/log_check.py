@@ -59,7 +59,7 @@ class LogCheck:
     feed: Feed | None = None
     state: LogState | None = None
     attempts: int = _ATTEMPTS
-    """Reads of the log's end before it counts as too short. In a cluster, the end may lag briefly."""
+    """How often the log's end is read before the log counts as too short. In a cluster, the end may lag."""
     outage_reason: str = ""
     """Why no partition can take commands, although the log is the right one; empty if some can."""
     halted: dict[int, str] = field(default_factory=dict)
@@ -161,9 +161,8 @@ class LogCheck:
         if cached is not None and cached[0] == head.term:
             return cached[1]
         published = await self.feed.last_seq(partition)
-        current_head = await self.queries.head(
-            partition
-        )  # read last: facts are committed before they are published
+        # Read the ledger after the feed, because facts are committed before they are published.
+        current_head = await self.queries.head(partition)
         reason = ""
         if current_head is not None and published >= current_head.next_seq:
             reason = (

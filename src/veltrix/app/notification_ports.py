@@ -49,7 +49,7 @@ def destinations_of(config: Config) -> WebhookDestinations:
 
 @asynccontextmanager
 async def open_notification_ports(config: Config) -> AsyncIterator[NotificationPorts]:
-    """Open the ports for a CLI command. A running platform may use the same stores."""
+    """Open the ports for a CLI command. A running server may use the same stores."""
     async with AsyncExitStack() as stack:
         notices: NoticeReads
         if config.clustered:

@@ -1,6 +1,7 @@
-"""Runs the filters of people and event reports in a child process, so that they do not delay registrations.
+"""Runs searches for people and event reports in a child process, so that they do not delay registrations.
 
-The child starts on the first request and exits with its parent. Messages are pickles after their length.
+The child starts on the first request and exits with its parent. Each message consists of its length and a
+pickled value.
 """
 
 from __future__ import annotations
@@ -91,7 +92,7 @@ class PeopleSearchProcess:
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             env=child_environment(),
-            start_new_session=True,  # Ctrl-C is for the platform, which then ends this process
+            start_new_session=True,  # Ctrl-C must reach only the server, which then ends the child
         )
         assert process.stdin is not None, "stdin is a pipe"
         process.stdin.write(_message(self._config))

@@ -87,7 +87,7 @@ def build_registration_service(
         people=ports.people,
         calibrator=None if config.clustered else _calibrator_of(config),
         http_processes=None if config.clustered else http_processes_of(config.http),
-        # drand is the public source of randomness for ticket lotteries (draws).
+        # drand is the public source of randomness for draws.
         beacon=DrandRelays(config.draws.beacon_urls, settings.beacon_public_key, route=route_of(config)),
     )
     return RegistrationService(externals, settings)

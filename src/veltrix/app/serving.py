@@ -32,12 +32,12 @@ from veltrix.ports.errors import Unavailable
 if TYPE_CHECKING:
     from veltrix.app.embedded import Platform
 
-_NOTICE_PROCESS_FROM: Final = 2  # from this many HTTP processes, notices get their own process
+_HTTP_PROCESSES_FOR_NOTICE_PROCESS: Final = 2  # with fewer, the main process sends the notices
 
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The addresses and data directory of a started platform."""
+    """The addresses and data directory of a started server."""
 
     url: str
     local_url: str
@@ -104,7 +104,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         lock.publish(config.http.url(port), config.http.local_url(port))
         http_process_count = http_processes_of(config.http)
         # With enough HTTP processes, mails and webhooks also get a process of their own.
-        notice_process = NoticeProcess() if http_process_count >= _NOTICE_PROCESS_FROM else None
+        notice_process = NoticeProcess() if http_process_count >= _HTTP_PROCESSES_FOR_NOTICE_PROCESS else None
         http_processes = (
             HttpProcesses(listener, http_process_count, config.data.directory, notice_process)
             if http_process_count

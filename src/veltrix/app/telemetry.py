@@ -48,9 +48,7 @@ def _metrics(service: str, groups: frozenset[str], clock: Clock) -> Metrics:
 
 
 def watch_registration(metrics: Metrics, service: RegistrationService) -> None:
-    """Register the registration service's gauges: waiting requests, spare encryption keys, limits,
-    readiness.
-    """
+    """Register the gauges for waiting requests, spare encryption keys, limits and readiness."""
     metrics.register_gauge("held_requests", lambda: service.foundation.submitter.gateway.waiting_requests)
     metrics.register_gauge("keys_reserved", lambda: len(service.foundation.submitter.reserve))
     metrics.readiness(service.readiness)

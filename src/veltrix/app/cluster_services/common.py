@@ -88,6 +88,7 @@ def with_engines(
 
 
 async def check_erasures(setup: EngineSetup, ledger: PostgresLedger, vault: PostgresVault) -> None:
+    """Raise `Mismatch` if the vault has keys of erased people. Waits until PostgreSQL is reachable."""
     await setup.startup_wait.get(
         "PostgreSQL", lambda: require_erased_keys_destroyed(ledger, vault, setup.config.log.partitions)
     )

@@ -1,4 +1,4 @@
-"""When the leader key may be released early, and which promotions the fence binds, as pure functions."""
+"""Pure functions that decide when the leader key may be released early, and which promotions must wait."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from veltrix.app.failover.state import PATRONI_VERSION, ClusterState, Release
 from veltrix.domain import limits
 
 
-def _have_all_a_vote(state: ClusterState) -> bool:
+def _can_all_standbys_vote(state: ClusterState) -> bool:
     """Whether three nodes run, and either standby can acknowledge the leader's commits."""
     sync = state.sync
     return (
@@ -22,7 +22,7 @@ def _have_all_a_vote(state: ClusterState) -> bool:
 
 def is_steady(state: ClusterState) -> bool:
     """Whether both standbys are voters, stream on the primary's timeline, and could succeed it."""
-    if not _have_all_a_vote(state) or state.deposed:
+    if not _can_all_standbys_vote(state) or state.deposed:
         return False
     primary = state.members[state.leader]
     return primary.role == "primary" and all(
@@ -35,7 +35,7 @@ def find_obstacle(state: ClusterState) -> str:
     """Return why a silent primary would not be replaced early; empty if it would."""
     settings, members = state.settings, state.members.values()
     obstacles = {
-        "a node is down, or a standby is not synchronous": not _have_all_a_vote(state),
+        "a node is down, or a standby is not synchronous": not _can_all_standbys_vote(state),
         "Patroni is not in strict quorum mode": (
             settings.synchronous_mode != "quorum" or settings.synchronous_mode_strict is not True
         ),
@@ -67,9 +67,10 @@ def may_forget_release(state: ClusterState, age_s: float) -> bool:
 
 
 def may_readmit(state: ClusterState, release: Release) -> bool:
-    """Whether the deposed primary may take the key again.
+    """Whether the deposed primary may take the leader key again.
 
-    It may once it is on a newer timeline, or if its successor vanished before the third node followed it.
+    This is allowed once that node is on a newer timeline, or if its successor vanished before the third node
+    followed the successor.
     """
     timelines = {name: member.timeline for name, member in state.members.items() if name != state.permitted}
     return timelines.pop(release.primary, 0) > release.timeline or (
@@ -80,7 +81,8 @@ def may_readmit(state: ClusterState, release: Release) -> bool:
 def is_early_election(state: ClusterState) -> bool:
     """Whether the leader took the key within the window of a release, and has not passed the fence since.
 
-    Only revisions count, so that neither waiting nor a restart frees a candidate.
+    This compares etcd revisions and not times, so a candidate cannot avoid the fence by waiting or
+    restarting.
     """
     elected_at = state[LEADER].create_revision
     return (

@@ -1,7 +1,8 @@
 """The fence, which answers Patroni's `pre_promote` hook.
 
-After an early release, the old primary may still run. It needs a standby for each commit, so a candidate may
-promote once the other standby streams from the candidate and has nothing that the candidate lacks.
+After an early release of the leader key, the old primary may still run. It needs a standby for each commit,
+so a candidate may promote once the other standby streams from the candidate and has nothing that the
+candidate lacks.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class Fence:
                 writer.write(b"yes")
 
     async def _check(self) -> bool:
-        """Use all that a promotion needs, which also keeps the connections open."""
+        """Return whether etcd and all running servers answer. This also keeps their connections open."""
         try:
             for member in (await read_state(self._etcd)).members.values():
                 if member.is_running:
@@ -50,7 +51,7 @@ class Fence:
         return True
 
     async def permit_promotion(self) -> bool:
-        """Wait until this node may promote. Return False if it has lost the key, or the time is over."""
+        """Wait until this node may promote. Return False if it loses the leader key, or on timeout."""
         name = self._node.name
         with suppress(TimeoutError):
             async with asyncio.timeout(limits.FENCE_WAIT_S):
@@ -68,6 +69,7 @@ class Fence:
         return False
 
     async def _is_safe(self, state: ClusterState) -> bool:
+        """Return whether this node can promote without losing commits that another primary acknowledged."""
         if state.release is None:
             return True
         # A later revocation could take the key from a primary that nobody has followed yet.
@@ -90,8 +92,8 @@ class Fence:
     def _has_led_before(self, state: ClusterState) -> bool:
         """Whether this node has already held the key since the release.
 
-        Its follower may then still act on that key, and return to the old primary when it reads what came
-        next. Patroni stays out of a second election by itself, but forgets that in a restart.
+        Its follower may then still be acting on the earlier key, and return to the old primary when it reads
+        the later changes. Patroni stays out of a second election by itself, but forgets that in a restart.
         """
         revisions = range(state[RELEASE].create_revision, state[LEADER].create_revision)
         return any(self._etcd.value_at(LEADER, revision) == state[LEADER].value for revision in revisions)

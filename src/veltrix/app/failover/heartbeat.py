@@ -40,7 +40,7 @@ class Heartbeat:
             try:
                 with suppress(Unavailable):
                     await self._beat()
-            except Rejected:  # such as "shutting down": the host lives, and its Patroni is in charge
+            except Rejected:  # such as "shutting down": the host is up, so its Patroni handles the failover
                 self.timeline = 0
             await asyncio.sleep(_WATCHER_HEARTBEAT_S)
 

@@ -11,12 +11,15 @@ MEMBERS: Final = PREFIX + "members/"
 
 # These share Patroni's prefix, so that a restore deletes them too.
 RELEASE: Final = PREFIX + "early/release"
-"""The last `Release`. While it exists, there is no other."""
+"""The last `Release`. While this key exists, the leader key is not released again."""
 PERMIT: Final = PREFIX + "early/permit"
 """The name of the node that passed the fence last."""
 DEPOSED: Final = PREFIX + "early/deposed/"
-"""A key for a released primary that has a successor. Its Patroni cannot take the leader key."""
+"""The prefix of a key for a released primary that has a successor. That node cannot take the leader key."""
 HELD_BACK: Final = PREFIX + "early/held-back"
 """The name of a node that the fence has recently refused."""
 WATCHERS: Final = PREFIX + "early/watchers/"
-"""A key for each node whose fence has recently worked. Its value is the term whose primary it has lost."""
+"""The prefix of a key for each node whose fence has recently worked.
+
+The value is the node's vote: the term in which it has lost contact with the primary, or else empty.
+"""

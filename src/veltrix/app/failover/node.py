@@ -1,4 +1,4 @@
-"""The node beside which a watcher runs. The watcher has no settings but those of this node's Patroni."""
+"""The node on which a watcher runs. The watcher takes all its settings from this node's Patroni."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class LocalNode:
     def __init__(self, patroni: dict[str, Any]) -> None:
         etcd, self._postgres = patroni["etcd3"], patroni["postgresql"]
         superuser = self._postgres["authentication"]["superuser"]
-        authority, identity, login = (
+        ca_file, etcd_certificate, postgres_certificate = (
             path and Path(path) for path in (etcd.get("cacert"), etcd.get("cert"), superuser.get("sslcert"))
         )
         self.name: str = patroni["name"]
@@ -35,9 +35,9 @@ class LocalNode:
                 PREFIX,
                 etcd.get("username"),
                 etcd.get("password"),
-                ca_file=authority,
-                certificate_file=identity,
-                key_file=identity,
+                ca_file=ca_file,
+                certificate_file=etcd_certificate,
+                key_file=etcd_certificate,
                 is_login_optional=True,  # a restore promotes before it creates the users of a new etcd
             )
         )
@@ -47,14 +47,14 @@ class LocalNode:
                 user=superuser["username"],
                 password=superuser["password"],
                 tls=superuser.get("sslmode", "disable"),
-                ca_file=authority,
-                certificate_file=login,
-                key_file=login,
+                ca_file=ca_file,
+                certificate_file=postgres_certificate,
+                key_file=postgres_certificate,
             )
         )
-        tls = ssl.create_default_context(cafile=authority)
-        if identity:
-            tls.load_cert_chain(identity)
+        tls = ssl.create_default_context(cafile=ca_file)
+        if etcd_certificate:
+            tls.load_cert_chain(etcd_certificate)
         self._http = httpx2.AsyncClient(verify=tls, trust_env=False)
 
     async def is_in_failsafe_mode(self, api_url: str) -> bool:

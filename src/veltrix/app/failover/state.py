@@ -23,7 +23,7 @@ from veltrix.app.failover.keys import (
 T = TypeVar("T")
 
 PATRONI_VERSION: Final = "4.1.6"
-"""Patroni's keys are no documented interface. Repeat the trials before changing this version."""
+"""Patroni's keys are no documented interface. Repeat the failover trials before changing the version."""
 
 
 class Tags(Struct):

@@ -36,7 +36,7 @@ _WATCHER_POLL_S: Final = 0.1
 
 
 class Watcher:
-    """All three watchers do the same. Each change is a transaction on the keys that justify it."""
+    """One of three identical watchers. A change succeeds only if the keys it relies on are unchanged."""
 
     def __init__(self, node: LocalNode) -> None:
         self._node = node
@@ -99,16 +99,16 @@ class Watcher:
         self._heartbeat = None
 
     async def _vote(self, state: ClusterState, heartbeat: Heartbeat) -> None:
-        """Publish whether the primary is lost, and release its key if the other standby agrees."""
-        own, timeline = state[self._key], heartbeat.timeline
+        """Publish whether the primary is lost, and release the leader key if the other standby agrees."""
+        own_entry, timeline = state[self._key], heartbeat.timeline
         is_lost = (
             heartbeat.is_lost
             and decisions.is_armed(state)
             and not await self._node.is_in_failsafe_mode(state.members[self._node.name].api_url)
         )
         vote = state.term if is_lost else b""
-        if own.value != vote:
-            await self._change(state, [own.key], put(own.key, vote, own.lease))
+        if own_entry.value != vote:
+            await self._change(state, [own_entry.key], put(own_entry.key, vote, own_entry.lease))
         elif decisions.may_release(state):
             await self.release(state, timeline)
 
@@ -129,6 +129,7 @@ class Watcher:
             await self._etcd.run(self._etcd.lease_revoke, release.lease)
 
     async def _follow_up(self, state: ClusterState, release: Release) -> None:
+        """Take a release's next step: readmit the old primary, close the window, or delete the release."""
         released_at = state[RELEASE].create_revision
         if released_at not in self._revoked_s:
             # The releasing watcher may have died.
@@ -147,5 +148,6 @@ class Watcher:
             await self._change(state, [RELEASE, FAILOVER], closed, *unused)
 
     async def _change(self, state: ClusterState, unchanged: Iterable[str], *changes: rpc.RequestOp) -> bool:
+        """Apply the changes if the keys `unchanged` are as in `state`, and return whether they were."""
         conditions = [changed_at(key, state[key].mod_revision) for key in unchanged]
         return (await self._etcd.run(self._etcd.txn, conditions, changes)).succeeded

@@ -232,7 +232,7 @@ async def _open_ports(
 
 
 def _per_process_config(config: Config, processes: int) -> Config:
-    """Return the configuration with the platform-wide limits divided among the processes, rounding up."""
+    """Return the configuration with the server-wide limits divided among the processes, rounding up."""
     http = config.http
     held_requests_max, streams_max = (
         -(-total // processes) for total in (http.held_requests_max, http.streams_max)

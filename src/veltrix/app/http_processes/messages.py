@@ -31,5 +31,5 @@ class Setup:
     address: str
     """The child's name, by which replies to its commands are routed."""
     process_count: int
-    """The number of HTTP processes, among which the platform-wide limits are divided."""
+    """The number of HTTP processes, among which the server-wide limits are divided."""
     status: Status

@@ -104,7 +104,7 @@ class HttpProcesses:
         self._resources: asyncio.Future[ParentResources] = asyncio.get_running_loop().create_future()
         # The children share a hash table for rate limits, so they must hash strings alike.
         seed = {"PYTHONHASHSEED": str(int.from_bytes(os.urandom(4), "big"))}
-        kind = ChildSpec(
+        spec = ChildSpec(
             "http",
             _MODULE,
             _STOP_TIMEOUT_S,
@@ -113,7 +113,7 @@ class HttpProcesses:
             self._inherited_descriptors,
             seed,
         )
-        self._pool = ChildPool(kind, count)
+        self._pool = ChildPool(spec, count)
         self._commands: dict[str, OpenCommands] = {}
         self._tasks: list[asyncio.Task[None]] = []
         self._metrics_page: MergedPage | None = None

@@ -1,4 +1,4 @@
-"""Alerts the operator when a problem begins, when it becomes another of its kind, and when it is resolved."""
+"""Alerts the operator when a problem begins, changes or is resolved."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ class OperatorAlerts:
                 key: problem for key, problem in self._open.items() if problem.check != ProblemKind.DISK
             }
             self._open = others | urgent
-        # Problems of one group that take turns, such as "full" and "nearly full", have lasted together.
+        # Alternating problems of one group, such as "full" and "nearly full", count as one lasting problem.
         for key, problem in current.items():
             group = _group(problem)
             rounds_seen = sum(group in map(_group, problems.values()) for problems in self._rounds)
@@ -175,7 +175,7 @@ class OperatorAlerts:
 
 
 def _identity(problem: Diagnosis) -> str:
-    """Return what makes a problem worth an alert of its own: its subject, without figures that change."""
+    """Return the key that identifies a problem across rounds: its subject, without figures that change."""
     return problem.subject if problem.check in _ALERTED_BY_SUBJECT else _FIGURE.sub("", problem.subject)
 
 

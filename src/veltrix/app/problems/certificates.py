@@ -88,7 +88,7 @@ def served_expiry(
 ) -> Expiry:
     """Return the earliest expiry among the servers behind a name. Raises `OSError` if none answers.
 
-    `greeting` asks the server to begin TLS. The files are the client's login.
+    `greeting` asks the server to begin TLS. The files are the client's certificate and key.
     """
     from cryptography import x509
 

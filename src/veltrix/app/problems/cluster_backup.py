@@ -23,6 +23,7 @@ SELECT FROM pg_stat_archiver WHERE current_setting('archive_mode') <> 'off' AND 
         AND coalesce(last_archived_wal, '') COLLATE "C"
             < pg_walfile_name(pg_current_wal_lsn() - pg_size_bytes(current_setting('wal_segment_size'))))
 """
+# Returns the ages in seconds of the latest backup and of the oldest event, and whether archiving is on.
 _AGES: Final = """
 SELECT (SELECT extract(epoch FROM now() - max(finished_at)) FROM ledger.backups),
     (SELECT coalesce(extract(epoch FROM now()) - min(created_ms) / 1000, 0) FROM ledger.events),

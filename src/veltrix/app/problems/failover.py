@@ -15,7 +15,7 @@ from veltrix.observability.problems import ProblemKind
 
 
 def diagnose_suspension(state: ClusterState) -> Diagnosis | None:
-    """Return why a cluster that has the setting would not replace its primary early."""
+    """Return why early failover is suspended, or None if it is ready or not configured."""
     if not (state.has_early_failover and (obstacle := find_obstacle(state))):
         return None
     return Diagnosis(
@@ -26,7 +26,10 @@ def diagnose_suspension(state: ClusterState) -> Diagnosis | None:
 
 
 class FailoverCheck:
-    """A suspension is a problem only if it outlasts routine work and the wait after an early failover."""
+    """Reports held-back promotions, broken fences, and a long suspension of early failover.
+
+    A short suspension is normal during routine work and after an early failover.
+    """
 
     def __init__(self, etcd: EtcdClient) -> None:
         self._etcd = etcd

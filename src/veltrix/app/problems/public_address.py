@@ -17,7 +17,7 @@ _PROBE_READ_BYTES: Final = 1_024
 
 
 def public_address_checks(config: Config) -> Checks:
-    """Return no check for an address without HTTPS, which serves only for trials."""
+    """Return the check of the public address, unless it is turned off or the address lacks HTTPS."""
 
     async def check() -> AsyncIterator[Diagnosis]:
         if fault := await probe_public_address(config):

@@ -108,7 +108,7 @@ class RedundancyCheck:
                 yield f"{address} does not answer"
 
     async def _service_faults(self) -> AsyncIterator[str]:
-        """A service without any process, as during a restore, has nothing to lose."""
+        """Report each service with exactly one process. Having none, as in a restore, is not reported."""
         members = KeyNames(self._etcd.prefix).members
         listing = await self._etcd.run(self._etcd.list, members)
         groups = Counter(entry.key.removeprefix(members).partition("/")[0] for entry in listing.entries)

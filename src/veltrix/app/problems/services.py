@@ -23,7 +23,7 @@ from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
 from veltrix.ports.system import Clock, Entropy
 
-_PROBLEM_PAYMENTS_READ: Final = 5  # the latest of each organizer
+_RECENT_PAYMENTS_MAX: Final = 5  # how many of an organizer's latest payments are checked for failures
 
 _PAYMENT_KIND: Final = DOCUMENT_KINDS[WorkKind.PAYMENT]
 
@@ -34,7 +34,7 @@ async def check_mail(
     """Report held, delayed or failing mail, without quoting the responses of organizers' mail servers.
 
     A target is a destination with a circuit breaker, which is closed while deliveries work. The target
-    `EMAIL` is the platform's own mail server. A held mail may already have been sent, and waits for a manual
+    `EMAIL` is the operator's mail server. A held mail may already have been sent, and waits for a manual
     release.
     """
     failing_targets = {
@@ -111,7 +111,7 @@ class PaymentCheck:
         self._payments = RecordStore(documents, signer, entropy, _PAYMENT_KIND, PaymentRecord)
         self._clock = clock
         self._providers = providers
-        self._last_success_ms: dict[str, int] = {}  # of the probes, by organizer
+        self._last_success_ms: dict[str, int] = {}  # the last successful probe, by organizer
         self._failing: set[str] = set()  # organizers whose account is probed until it works again
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
@@ -148,6 +148,6 @@ class PaymentCheck:
         return any(
             payment.value.problem
             or (payment.value.stage is Stage.WAITING and payment.document.created_ms < overdue_before_ms)
-            for payment in await self._payments.page(organizer, _PROBLEM_PAYMENTS_READ)
+            for payment in await self._payments.page(organizer, _RECENT_PAYMENTS_MAX)
             if payment.document.created_ms >= self._last_success_ms.get(organizer, 0)
         )

@@ -17,7 +17,7 @@ from veltrix.observability.problems import ProblemKind
 from veltrix.ports.system import Clock
 
 DATABASE_SCAN_TIME_SHARE: Final = 0.001  # a search for damage that takes 1 s is repeated after 17 minutes
-_REPLICA_EMPTIED_S: Final = 3_600.0  # a deleted replica is reported for so long, although it is copied again
+_REPLICA_EMPTIED_S: Final = 3_600.0  # how long a deleted replica is reported, even after a new upload
 
 LATEST_BACKUP: Final = "backed-up"
 """The file in the data directory that names the latest good backup. Its mtime is the backup's time."""

@@ -23,7 +23,7 @@ _log = get_logger("storage")
 
 STAMP_S: Final = 60.0  # after a crash, a database that lags by less may go unnoticed
 _REPLICA_STATUS_S: Final = 2.0
-_REPLICA_START_S: Final = 10.0  # a start waits no longer for the first full copy
+_REPLICA_START_S: Final = 10.0  # how long startup waits for the first full copy
 
 
 @asynccontextmanager
