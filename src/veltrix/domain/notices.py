@@ -98,8 +98,8 @@ class Addressee:
     """One person who gets a notice, and its kind.
 
     `key_id` names the key of the encrypted payload with their name and address. `recipient` is their keyed
-    e-mail hash. It is None for somebody who got a single ticket before rules version 4: only the transfer's
-    notice names them, with the same key.
+    e-mail hash. It is None for somebody who received a single ticket before rules version 4, because their
+    ticket does not store the hash.
     """
 
     kind: NoticeKind
@@ -118,7 +118,7 @@ class BuyerNotice(NamedTuple):
 # The contact's notice for each kind of fact. Promotions and transfers are refined in `_holders`.
 _CONTACT_NOTICES: Final = {kind.spec.fact: kind for kind in NoticeKind if kind.spec.fact}
 
-# Replacement notices for entries ranked in a draw (lottery). Late entries get the usual notices.
+# Replacement notices for entries ranked in a draw. Late entries get the usual notices.
 _DRAW_RESULTS: Final = {
     NoticeKind.CONFIRMED: NoticeKind.DRAW_WON,
     NoticeKind.HELD: NoticeKind.DRAW_WON_HELD,
@@ -206,7 +206,7 @@ _COMBINABLE: Final = frozenset(
     }
 )
 
-# Changes of these fields matter to attendees.
+# Changes of these event fields are announced to attendees.
 ANNOUNCED_CHANGES: Final = frozenset(
     {"starts_local", "ends_local", "time_zone", "venue", "join_url", "days", "postponed_ms"}
 )
@@ -501,8 +501,7 @@ def existed_at_change(registration: Registration, changed: NumberedFact) -> bool
 
 
 def expires_ms(fact: Fact) -> int | None:
-    """When a notice of this fact becomes useless, ms since the epoch: for a reminder, at the start of its
-    event or day."""
+    """Return when a reminder becomes useless: at the start of its event or day. None for other facts."""
     if fact.kind is not FactKind.EVENT_REMINDED or fact.event_after is None:
         return None
     spec = fact.event_after.spec
@@ -511,8 +510,10 @@ def expires_ms(fact: Fact) -> int | None:
 
 
 def delays_payment_request(fact: Fact) -> bool:
-    """Whether the contact's notice of this fact asks for an online payment that they are probably making
-    right now. It is sent later, and only if the order is still unpaid."""
+    """Whether the contact's notice would ask for an online payment that is probably in progress.
+
+    Such a notice is sent later, and only if the order is still unpaid.
+    """
     registration = fact.registration
     return (
         registration is not None
@@ -538,8 +539,7 @@ def payment_request_ms(registration: Registration, held_ms: int) -> int:
 
 
 def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | None:
-    """When to remind the contact of a payment that has not arrived, ms since the epoch; None if that is not
-    wanted, or nothing is held."""
+    """Return when to remind the contact of a missing payment, or None if no reminder is sent."""
     if not has_days_to_pay(registration) or registration.overdue_since_ms:
         return None
     days = limits.APPROVAL_REMINDER_DAYS
@@ -608,7 +608,7 @@ def is_combinable(kind: str, fact: Fact, registration: Registration, *, is_reboo
 
 
 def is_receipt(kind: str, fact: Fact) -> bool:
-    """Whether a notice only confirms a change to somebody who has their link already, and moves no money."""
+    """Whether a notice only confirms a change to somebody who already has their link, and moves no money."""
     if fact.entries and fact.registration and was_paid(fact.registration):
         return False
     if fact.reason == TICKET_ADDED:
@@ -632,8 +632,7 @@ def all_addressees(registration: Registration, kind: NoticeKind) -> list[Address
 
 
 def person_erased_by(fact: Fact) -> tuple[str, str] | None:
-    """The (event, person) that the fact erases, if any: their open notices end and their mails are
-    deleted."""
+    """Return the event id and the keyed hash of the person whom the fact erases, or None."""
     if fact.kind is not FactKind.PERSON_ERASED or fact.person is None:
         return None
     return fact.event, fact.person
@@ -685,10 +684,10 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
 
 
 def _attendees_of_item(fact: Fact, registration: Registration, number: int | None) -> Iterator[Addressee]:
-    fact_ticket, ticket = registration.find_item(number), number
-    if fact_ticket is not None and fact_ticket.addon is not UNSET:
+    item, ticket = registration.find_item(number), number
+    if item is not None and item.addon is not UNSET:
         kind = _ADDON_NOTICES.get(fact.kind)
-        ticket = fact_ticket.addon.ticket
+        ticket = item.addon.ticket
     else:
         kind = _ATTENDEE_NOTICES.get(fact.kind)
     # A hold lasts minutes while the contact decides or pays online. Attendees are not told of it.
@@ -739,7 +738,7 @@ def _attendee(kind: NoticeKind, registration: Registration, ticket: Ticket) -> A
 
 
 def _deduplicate(recipients: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:
-    """Drops entries whose key or recipient occurred before."""
+    """Drop the addressees whose key or recipient occurred before."""
     seen: set[str] = set()
     unique: list[Addressee] = []
     for addressee in recipients:

@@ -143,15 +143,19 @@ def last_valid_day(purchase_ms: int, months: int, zone: str) -> date:
 
 
 def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pass:
-    """Return the state of the passes, valid at least to the end of this time's day."""
+    """Return the pass state with a validity that lasts at least to the end of the day of `at_ms`."""
     state = pass_state(registration)
     until_ms = _end_of_day_ms(_local_date(at_ms, spec.time_zone), spec.time_zone)
     return replace(state, until_ms=until_ms) if until_ms > valid_until_ms(spec, registration) else state
 
 
 def service_time(spec: EventSpec, registration: Registration, *, from_joining: bool) -> tuple[str, str]:
-    """The period of service for an invoice, in local time: the event, a late joiner's days, or the validity
-    of a pass. Without `from_joining`, as under earlier rules, the days on the waitlist count too."""
+    """Return the start and end of an invoice's period of service, in local time.
+
+    The period is the event, the days that remained for a late joiner, or the validity of a pass. With
+    `from_joining`, the remaining days count from when the tickets got their seats. Older rules versions pass
+    False, and count from the purchase.
+    """
     if not pass_terms_of(spec, registration):
         # With prorated prices, the buyer pays only for the days that remained.
         ordered_ms, tickets = bought_ms(registration), registration.tickets(with_ended=True)
@@ -185,6 +189,7 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
 
 
 def giver_may_withdraw(spec: EventSpec, gift: Registration, now_ms: int) -> bool:
+    """Whether the buyer of a pass that was given away may still withdraw: only while it is unused."""
     return may_withdraw(spec, gift, now_ms) and not pass_state(gift).uses
 
 

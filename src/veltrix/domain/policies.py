@@ -55,7 +55,7 @@ class Policy(StrEnum):
     ACCESS_CODE = auto()
     INVITATION = auto()
     SELECTION = auto()
-    """Buyers must apply for approval or enter the lottery, if the event requires it."""
+    """Buyers must apply for approval or enter the draw, if the event requires it."""
     LIST_PRICE = auto()
     """The list price applies: no custom price, payment arrangement or amount below the minimum."""
     TRANSFER_CALENDAR = auto()

@@ -6,7 +6,8 @@ slots, such as a tour every 30 minutes, which moves with it. Once the settings a
 adjusts each order's check-ins and payment deadline.
 
 Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time or of the
-time zone. What belongs to the held days of a paused course stays.
+time zone. If a course was paused, the days that already took place (`held_days`) keep their times, and so do
+their programme items and deadlines.
 
 Expired prices and codes stay expired, ticket types that are off sale stay off sale, and expired reservations
 are not restored.
@@ -53,7 +54,7 @@ def shifted_times(period: Day | EventSpec, shift: timedelta, zone: str) -> tuple
 
 def shifted_ms(at_ms: int, shift: timedelta, zone: str, new_zone: str = "") -> int:
     moment = datetime.fromtimestamp(at_ms / 1000, ZoneInfo(zone)).replace(tzinfo=ZoneInfo(new_zone or zone))
-    # Adding nothing would lose the second occurrence of a repeated hour.
+    # Adding even a zero shift would move a time in a repeated hour to that hour's first occurrence.
     return round((moment + shift if shift else moment).timestamp() * 1000)
 
 
@@ -72,6 +73,7 @@ def total_shift_minutes(event: Event, spec: EventSpec) -> int:
 
 
 def with_held_days(spec: EventSpec, keys: Collection[str]) -> EventSpec:
+    """Return the settings with exactly the days in `keys` marked as having taken place."""
     return replace(spec, days=tuple(replace(day, took_place=day.key in keys) for day in spec.days))
 
 
@@ -86,16 +88,16 @@ def rescheduled(
 ) -> EventSpec:
     """Return the event's settings at a new time, with days, programme and deadlines shifted like the start.
 
-    The times are those of `spec.remainder()`, in a new `zone` if one is given.
-
-    `now_ms` is None for a copy, of which nothing has happened or was announced. Raises `ValueError` or
+    The new times apply to `spec.remainder()`, the part of the event that has not taken place. They are in the
+    new time `zone`, if one is given. Sales open earlier than announced only with `opens_earlier`. `now_ms` is
+    None for a copy of an event, where no deadline has passed or been announced. Raises `ValueError` or
     `OverflowError` if a resulting time cannot be expressed.
     """
     shift, zone = shift_to(spec.remainder(), starts_local, ends_local), zone or spec.time_zone
     after = replace(spec, starts_local=starts_local, ends_local=ends_local, time_zone=zone, postponed_ms=None)
     after = after.with_days(_shifted_days(spec, shift, zone))
     after = replace(
-        after, programme=tuple(_following_item(spec, after, item, shift) for item in spec.programme)
+        after, programme=tuple(_rescheduled_item(spec, after, item, shift) for item in spec.programme)
     )
     if shift or zone != spec.time_zone:
         after = _WindowShift(spec, after, shift, now_ms, opens_earlier).apply()
@@ -103,7 +105,7 @@ def rescheduled(
 
 
 def _shifted_days(spec: EventSpec, shift: timedelta, zone: str) -> list[Day]:
-    """Shift all days but the held ones, and those that were cancelled before a pause."""
+    """Shift all days except those that took place and those that were cancelled before a pause."""
     paused_at = spec.remainder().starts_local if spec.held_days() else ""
     days = [
         day
@@ -114,14 +116,15 @@ def _shifted_days(spec: EventSpec, shift: timedelta, zone: str) -> list[Day]:
     return sorted(days, key=lambda day: day.starts_local) if paused_at else days
 
 
-def _following_item(
+def _rescheduled_item(
     before: EventSpec, after: EventSpec, item: ProgrammeItem, shift: timedelta
 ) -> ProgrammeItem:
     """Shift a programme item, unless its day stays."""
     staying_dates = {day.starts_local[:10] for day in before.days if day in after.days}
     stays = item_date(before, item).isoformat() in staying_dates
     shifted = _shifted_item(before, after, item, timedelta() if stays else shift)
-    # After a long pause, a programme cannot number the item's day. That must not prevent the new date.
+    # After a long pause, the item's day number can exceed the limit. The item then stays unchanged, so that
+    # the event can still get its new date.
     return item if before.held_days() and shifted.day > limits.PROGRAMME_DAYS_MAX else shifted
 
 
@@ -166,25 +169,25 @@ class _WindowShift:
         self._spec = spec
         self._shift = shift
         self._old_zone = before.time_zone
-        self._held_until_ms = max(
+        self._last_held_day_end_ms = max(
             (day.planned_end_ms(before.time_zone) for day in before.held_days()), default=0
         )
         self._now_ms = now_ms
         self._passed_ms = now_ms and before.schedule_time_ms(now_ms)
-        """The old times up to this one have taken effect. Nothing does while an event is postponed."""
-        self._kept_ms: set[int | None] = set()
-        """The announced openings. A period that closes at one of them keeps that end, to leave no gap."""
+        """Old times up to this one count as past. This time stands still while an event is postponed."""
+        self._announced_openings_ms: set[int | None] = set()
+        """The openings that must not move. A period that closes at one keeps its end, to leave no gap."""
         is_earlier = spec.remainder().planned_start_ms() < before.remainder().planned_start_ms()
         if now_ms is not None and is_earlier and not opens_earlier:
-            self._kept_ms = {
+            self._announced_openings_ms = {
                 window.opens_ms for _, window in sale_windows(spec) if (window.opens_ms or 0) > now_ms
             }
 
     def apply(self) -> EventSpec:
         spec, draw = self._spec, self._spec.draw
-        if draw and (
-            self._now_ms is None or draw.closes_ms >= spec.planned_start_ms()
-        ):  # entrants were told the time
+        # Entrants were told when the draw closes, so that time moves only in a copy, or if it would not be
+        # before the new start.
+        if draw and (self._now_ms is None or draw.closes_ms >= spec.planned_start_ms()):
             draw = replace(draw, closes_ms=self._shifted_ms(draw.closes_ms))
         return replace(
             spec,
@@ -202,7 +205,7 @@ class _WindowShift:
         )
 
     def _shifted_ms(self, at_ms: int) -> int:
-        shift = self._shift if at_ms > self._held_until_ms else timedelta()
+        shift = self._shift if at_ms > self._last_held_day_end_ms else timedelta()
         return shifted_ms(at_ms, shift, self._old_zone, self._spec.time_zone)
 
     def _is_past(self, at_ms: int | None) -> bool:
@@ -212,15 +215,25 @@ class _WindowShift:
         return Window(*(at_ms and self._shifted_ms(at_ms) for at_ms in (window.opens_ms, window.closes_ms)))
 
     def _sale_window(self, window: Window) -> Window:
-        """A deadline that would be over before anybody can buy stays, but no later than the new start."""
+        """Shift a sale period.
+
+        If the shifted deadline would pass before anybody can buy, the old deadline is kept, but capped at the
+        event's new start.
+        """
         opens_ms, closes_ms = astuple(self._window(window))
-        if self._is_past(window.opens_ms) or window.opens_ms in self._kept_ms:
+        if self._is_past(window.opens_ms) or window.opens_ms in self._announced_openings_ms:
             opens_ms = window.opens_ms
-        if window.closes_ms is None or window.closes_ms in self._kept_ms:
+        if window.closes_ms is None or window.closes_ms in self._announced_openings_ms:
             return Window(opens_ms, window.closes_ms)
-        if closes_ms <= (self._now_ms or 0) or (self._kept_ms and closes_ms <= self._first_sale_ms(window)):
+        if closes_ms <= (self._now_ms or 0) or (
+            self._announced_openings_ms and closes_ms <= self._first_sale_ms(window)
+        ):
             closes_ms = min(window.closes_ms, self._spec.remainder().planned_start_ms())
-        return window if self._kept_ms and closes_ms <= (opens_ms or 0) else Window(opens_ms, closes_ms)
+        return (
+            window
+            if self._announced_openings_ms and closes_ms <= (opens_ms or 0)
+            else Window(opens_ms, closes_ms)
+        )
 
     def _first_sale_ms(self, window: Window) -> int:
         return max(window.opens_ms or 0, min((sale.opens_ms or 0 for sale in self._spec.windows), default=0))
@@ -311,13 +324,17 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
 
 
 def _revalidated(event: Event, ticket: Ticket) -> Ticket:
-    """Return a ticket without its earlier check-ins, except for its attendance on held days."""
-    held = {day.key for day in event.spec.held_days()}
-    held |= {row.key for row in event.spec.slot_rows if row.day in held}
+    """Return a ticket without its earlier check-ins, except for those on days that took place."""
+    past_list_keys = {day.key for day in event.spec.held_days()}
+    past_list_keys |= {row.key for row in event.spec.slot_rows if row.day in past_list_keys}
     visits = ticket.visits or ()
-    if not any(visit.list_key in held for visit in visits):
+    if not any(visit.list_key in past_list_keys for visit in visits):
         return replace(ticket, checked_in_ms=None, visits=UNSET)
-    kept = (visit for visit in visits if visit.list_key in held or visit.at_ms >= event.moves.revalidated_ms)
+    kept = (
+        visit
+        for visit in visits
+        if visit.list_key in past_list_keys or visit.at_ms >= event.moves.revalidated_ms
+    )
     return replace(ticket, visits=tuple(kept))
 
 

@@ -11,9 +11,10 @@ from veltrix.domain.values import replace
 def with_full_refund(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:
     """Offer a full refund for two weeks, or until the start. This never shortens an existing offer.
 
-    With `follows_start`, which earlier rules lack, the offer also ends at a start that is set later.
+    With `follows_start`, the offer is also shortened if the event later gets an earlier start (see
+    `with_offer_until_start`). Older rules versions pass False.
     """
-    until_ms = _by_start_ms(spec, now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS)
+    until_ms = _capped_at_start_ms(spec, now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS)
     if until_ms <= now_ms:
         return spec
     previous = spec.full_refund or FullRefund(until_ms=0)
@@ -22,7 +23,11 @@ def with_full_refund(spec: EventSpec, now_ms: int, *, follows_start: bool) -> Ev
 
 
 def with_requested_offer(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:
-    """Like `with_full_refund`, for a command. The rules set `before_ms`, to include the last orders."""
+    """Return the settings with a full refund offer, for use in a command that changes the event.
+
+    A new offer has a `before_ms` of 0. The rule replaces that with the command's log time, so that the offer
+    covers all orders placed until the command is decided.
+    """
     offer = with_full_refund(spec, now_ms, follows_start=follows_start).full_refund
     is_new = offer is not spec.full_refund
     return replace(spec, full_refund=replace(offer, before_ms=0)) if offer and is_new else spec
@@ -32,9 +37,9 @@ def with_offer_until_start(spec: EventSpec) -> EventSpec:
     """Shorten an automatic offer that would outlast the event's start."""
     if (offer := spec.full_refund) is None:
         return spec
-    until_ms = max(offer.earliest_end_ms, _by_start_ms(spec, offer.until_ms))
+    until_ms = max(offer.earliest_end_ms, _capped_at_start_ms(spec, offer.until_ms))
     return replace(spec, full_refund=replace(offer, until_ms=until_ms))
 
 
-def _by_start_ms(spec: EventSpec, until_ms: int) -> int:
+def _capped_at_start_ms(spec: EventSpec, until_ms: int) -> int:
     return min(until_ms, known_or(spec.remainder().starts_ms(), until_ms))

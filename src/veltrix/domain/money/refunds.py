@@ -5,8 +5,9 @@ copied to `registration.payment.promised` at the purchase. If the organizer chan
 gets whichever is better. If there were none at the purchase, `promised` is `UNSET` and the organizer decides
 case by case. To "return" a ticket means that its holder cancels it.
 
-A move of the event revives no lapsed refund. A ticket that gets its place after the move has lost nothing,
-and so has `terms` of its own. Functions that are given no ticket answer for the order's oldest one.
+Moving an event to a later date does not restore a refund that had already lapsed. A ticket that gets its
+place after the move is not affected by this, so it stores the published terms in its own `terms` field.
+Functions with an optional `ticket` parameter use the order's oldest ticket by default.
 """
 
 from __future__ import annotations
@@ -89,6 +90,7 @@ def grant_terms(spec: EventSpec, before: Registration | None, after: Registratio
 
 
 def _own_terms(registration: Registration, ticket: Ticket | None) -> GrantedTerms | UnsetType:
+    """Return the terms stored on the ticket, or on the order's oldest ticket; `UNSET` if it has none."""
     tickets = [ticket] if ticket else [item for item in registration.items if item.has_place]
     return min((item.terms for item in tickets), key=lambda terms: terms.at_ms if terms else 0, default=UNSET)
 
@@ -96,7 +98,7 @@ def _own_terms(registration: Registration, ticket: Ticket | None) -> GrantedTerm
 def _current_terms_for(
     spec: EventSpec, registration: Registration, since_ms: int
 ) -> tuple[PromisedRefund, ...]:
-    """Return the current terms, without the steps that had lapsed at a move since this time."""
+    """Return the current terms, without the steps that had lapsed when the event moved after `since_ms`."""
     steps = current_refund_terms(spec, (registration.payment and registration.payment.lead_ms) or 0)
     for cutoff in spec.refund_cutoffs:
         if since_ms <= cutoff.at_ms:
@@ -105,7 +107,10 @@ def _current_terms_for(
 
 
 def with_refund_cutoff(before: EventSpec, after: EventSpec, now_ms: int, moved_ms: int) -> EventSpec:
-    """Add a cutoff for the purchases until `moved_ms`, if the change could restore a lapsed refund."""
+    """Return `after` with a `RefundCutoff` if moving the event could restore a lapsed refund.
+
+    The cutoff applies to the purchases made until `moved_ms`.
+    """
     left_ms, new_left_ms = (
         spec.planned_start_ms() - spec.schedule_time_ms(now_ms) for spec in (before, after)
     )

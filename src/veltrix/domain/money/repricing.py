@@ -95,16 +95,16 @@ def added_ticket_minor(
     event: Event, order: Registration, ticket_type: TicketType, now_ms: int, *, as_checkout: bool
 ) -> int:
     """Return what `add_priced_ticket` would add to the total; a quantity discount can make it negative."""
-    draft = replace(order)
+    preview = replace(order)
     add_priced_ticket(
         event,
-        draft,
+        preview,
         Ticket(number=0, ticket_type="", price_minor=0, currency=""),
         ticket_type,
         now_ms,
         as_checkout=as_checkout,
     )
-    return _prices_minor(draft) - _prices_minor(order)
+    return _prices_minor(preview) - _prices_minor(order)
 
 
 def _prices_minor(order: Registration) -> int:
@@ -120,7 +120,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
     if not spec.prorated or not spec.has_begun(now_ms):
         return
     late_join = _late_join(spec, now_ms)
-    draft = replace(after)
+    repriced = replace(after)
 
     def priced_now(ticket: Ticket) -> Ticket:
         ticket_type = spec.ticket_type(ticket.ticket_type)
@@ -130,12 +130,12 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
         if ticket.list_minor is not UNSET:
             ticket_type = replace(ticket_type, price_minor=ticket.list_minor)
         code = find_code(spec, ticket.code) if ticket.code else None
-        return reprice_ticket(event, draft, replace(ticket, late_join=late_join), ticket_type, code)
+        return reprice_ticket(event, repriced, replace(ticket, late_join=late_join), ticket_type, code)
 
-    for _ in range(2):  # quantity discounts rank the tickets by the prices of the first pass
-        draft.items = tuple(map(priced_now, draft.items))
-    if _prices_minor(draft) < _prices_minor(after):
-        after.items = draft.items
+    for _ in range(2):  # the second round ranks tickets for quantity discounts by their prorated prices
+        repriced.items = tuple(map(priced_now, repriced.items))
+    if _prices_minor(repriced) < _prices_minor(after):
+        after.items = repriced.items
 
 
 def _late_join(spec: EventSpec, now_ms: int) -> LateJoin:
@@ -197,7 +197,11 @@ def reprice_after_return(
 def reprice_after_change(
     event: Event, before: Registration, after: Registration, old: Ticket, new: Ticket
 ) -> Registration:
-    """Reprice `after` for a change to a cheaper ticket, treating the price difference as returned."""
+    """Reprice `after` for a change to a cheaper ticket, treating the price difference as returned.
+
+    Return a copy of `before` in which the old ticket's price is reduced by the discount that the other
+    tickets lose.
+    """
     if old.group_price is UNSET:
         return before
     deductions = _raise_prices(event, after, {old.number: max(0, old.price_minor - new.price_minor)})

@@ -35,13 +35,13 @@ class ReturnedBy(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ReturnVerdict:
-    """What a return ends and promises. A refused return states what it would do."""
+    """The result of `judge_return`. The items and refunds are filled in even if the return is refused."""
 
     by: ReturnedBy
     items: Sequence[Ticket]
     """The tickets, add-ons and donations that end."""
     percents: Mapping[int, int]
-    """The promised part of each price, by number. The organizer decides about the other items."""
+    """The percentage of the price to refund, by item number. The organizer decides about other items."""
     unpromised: Set[int]
     """The numbers of the items about which the organizer decides, whatever `percents` says."""
     refusal: tuple[Refusal, str] | None
@@ -66,13 +66,16 @@ def judge_return(
     rules: int = NEWEST_RULES,
     together: Sequence[Ticket] = (),
 ) -> ReturnVerdict:
-    """Decide the return of some tickets with their groups and add-ons, or of the whole order for None."""
+    """Decide the return of `ticket` and the tickets in `together`, with their groups and add-ons.
+
+    If `ticket` is None, the whole order is returned.
+    """
     named = (ticket, *together) if ticket else ()
     returned = {item.number: item for each in named for item in order.returned_with(each)}
     items = list(returned.values()) or order.active_tickets()
     ends_last_ticket = ticket is not None and all(other in items for other in order.tickets())
     if ends_last_ticket and order.status not in SEATED and rules >= Fix.DONATION_IS_NO_TICKET.since:
-        items = order.active_tickets()  # a donation alone waits for no seat, draw or approval
+        items = order.active_tickets()  # a donation does not wait for seats or approval on its own
     refusal = _refusal(spec, order, items, now_ms, by, rules)
     if by is ReturnedBy.CONTACT:
         of_others = _transferred_items(order) | donations_of_others(order, rules)
@@ -119,6 +122,7 @@ def _refusal(
 def _unpromised(
     spec: EventSpec, order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int
 ) -> set[int]:
+    """Return the numbers of the items that get no promised refund, such as tickets that were used."""
     if by is ReturnedBy.ORGANIZER:
         # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
         return used_items(order, rules) | {

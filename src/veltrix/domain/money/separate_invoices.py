@@ -21,28 +21,30 @@ from veltrix.domain.orders.registration import Invoice
 
 
 class Correction(NamedTuple):
-    """A new invoice for all charges except those for `other_tickets`."""
+    """An invoice to issue, for all charges except those of the ticket numbers in `other_tickets`."""
 
     replaced: Invoice | None
+    """The open invoice that the new one replaces, or None for an additional invoice."""
     other_tickets: set[int]
 
 
 def corrections(event_id: str, invoices: Sequence[Invoice], charged: InvoiceCharges) -> list[Correction]:
-    """Return the steps that make the open invoices match the charges.
+    """Return the invoices to issue so that the open invoices match the charges.
 
-    Additions join an invoice that is replaced anyway or still unpaid, so that the buyer has one to pay.
+    Tickets that are on no invoice yet join an invoice that is outdated or still unpaid, so that the buyer has
+    only one invoice to pay. If there is no such invoice, they get a new one.
     """
-    invoiced = tickets_on(invoices)
-    additions = charged.without(invoiced).lines
-    added = {number for line in additions for number in line.ticket_numbers}
+    invoiced_numbers = tickets_on(invoices)
+    added_lines = charged.without(invoiced_numbers).lines
+    added_numbers = {number for line in added_lines for number in line.ticket_numbers}
     amounts = partial(
         amounts_of,
-        events=dict.fromkeys(invoiced, event_id),
+        events=dict.fromkeys(invoiced_numbers, event_id),
         by_rate={line.ticket_type for line in charged.lines},
     )
     outdated, unpaid = list[Correction](), list[Correction]()
     for invoice in invoices:
-        correction = Correction(invoice, (invoiced | added) - tickets_on([invoice]))
+        correction = Correction(invoice, (invoiced_numbers | added_numbers) - tickets_on([invoice]))
         share = charged.without(correction.other_tickets)
         if amounts(invoice.lines) != amounts(share.lines) or is_wrongly_marked_paid(
             invoice, share.paid_minor
@@ -50,7 +52,7 @@ def corrections(event_id: str, invoices: Sequence[Invoice], charged: InvoiceChar
             outdated.append(correction)
         elif share.paid_minor < invoice.total_minor():
             unpaid.append(correction)
-    if not total_of(additions):
+    if not total_of(added_lines):
         return outdated
-    *others, extended = outdated or unpaid[-1:] or [Correction(None, invoiced)]
-    return [*others, Correction(extended.replaced, extended.other_tickets - added)]
+    *others, extended = outdated or unpaid[-1:] or [Correction(None, invoiced_numbers)]
+    return [*others, Correction(extended.replaced, extended.other_tickets - added_numbers)]

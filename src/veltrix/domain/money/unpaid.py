@@ -25,7 +25,10 @@ from veltrix.domain.orders.registration import (
 
 
 def unpaid_items(registration: Registration) -> list[Ticket]:
-    """Return the tickets and donations that no money covers, even if waitlisted: those become holds."""
+    """Return the tickets and donations that no payment covers.
+
+    Waitlisted orders count too, because a promotion turns them into holds.
+    """
     if registration.payment is UNSET or registration.status not in ACTIVE:
         return []
     if registration.status in SEATED and PaymentState.DUE not in registration.payment_states():
@@ -50,9 +53,7 @@ def priced_tickets(registration: Registration, tickets: Iterable[Ticket]) -> int
 
 
 def is_releasable(registration: Registration) -> bool:
-    """Whether the order has unpaid tickets, no check-in, and no payment that has arrived or may be
-    pending.
-    """
+    """Whether the order has unpaid items, no check-in, and no received or pending payment."""
     payment = registration.payment
     # `questions` are unmatched bank payments, and `opened` is an online payment in progress.
     if payment is UNSET or payment.paid_minor or payment.questions or payment.opened is not UNSET:

@@ -1,8 +1,9 @@
 """Decides which VAT applies to a sold ticket, for reports, invoices, mails and the journal alike.
 
-A sale follows its ticket type, so that an organizer can correct a wrong rate. If a new rate is only for
-later sales, the event keeps the earlier version of the type. The rates in a ticket's charge then identify
-the version that was sold. A correction changes the rates of such a sale, but not its split among them.
+A sold ticket normally has the current VAT of its ticket type, so that an organizer can correct a wrong rate.
+If a new rate is only for later sales, the event keeps the earlier version of the type in `VatHistory.kept`.
+The rates in a ticket's charge then identify the version that was sold. A correction changes the rates of such
+a sale, but not how its price is split among them.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def type_as_sold(event: Event, ticket_type: TicketType, charged: Rates) -> Ticke
         return ticket_type
     kept = [version for version in history.kept if version.key == ticket_type.key]
     versions = _by_charged_rates(history, ticket_type.key, kept)
-    # Unknown rates were corrected before the first version was kept.
+    # Rates that match no version were corrected before any version was kept, so the oldest one applies.
     sold = versions.get(charged, kept[0] if kept else ticket_type)
     return replace(ticket_type, price_minor=sold.price_minor, tax_bp=sold.tax_bp, tax_parts=sold.tax_parts)
 
@@ -46,7 +47,7 @@ def charged_rates(registration: Registration, ticket: Ticket) -> Rates:
 
 
 def with_rates(account: Account, rates: Mapping[int, Rates]) -> Account:
-    """Return the account with these rates, which are by ticket number."""
+    """Return the account with new VAT rates in its charges. `rates` is keyed by ticket number."""
     charges = (
         replace(charge, rates=rates.get(charge.ticket_number, charge.rates)) for charge in account.charges
     )
@@ -54,6 +55,7 @@ def with_rates(account: Account, rates: Mapping[int, Rates]) -> Account:
 
 
 def with_corrected_rates(event: Event, account: Account) -> Account:
+    """Return the account with the organizer's VAT corrections applied to its charges."""
     return replace(account, charges=tuple([_corrected(event, charge) for charge in account.charges]))
 
 
@@ -68,7 +70,7 @@ def _corrected(event: Event, charge: TicketCharge) -> TicketCharge:
 
 
 def corrected_types(event: Event, registration: Registration) -> set[str]:
-    """Return the ticket types for which an invoice at other rates is outdated."""
+    """Return the keys of the order's ticket types whose VAT was corrected, as invoices name them."""
     return {
         ticket.invoiced_as or ticket.ticket_type
         for ticket in registration.items
@@ -79,9 +81,10 @@ def corrected_types(event: Event, registration: Registration) -> set[str]:
 def history_after(
     event: Event, spec: EventSpec, now_ms: int, *, keeps_sold: bool, keeps_splits: bool
 ) -> VatHistory:
-    """Return the event's history after a change to `spec`. A new price never changes earlier sales.
+    """Return the event's VAT history after a change to `spec`. A new price never changes earlier sales.
 
-    `keeps_splits` stands for `Fix.VAT_KEEPS_SPLIT`.
+    With `keeps_sold`, sold tickets keep their VAT; otherwise the new rates correct them. With `keeps_splits`
+    (`Fix.VAT_KEEPS_SPLIT`), a corrected sale keeps the split of its price among the rates.
     """
     history = event.vat
     kept = {(version.key, rates_of(version)): version for version in history.kept}
@@ -127,6 +130,6 @@ def _with_corrected_splits(history: VatHistory, old_type: TicketType, new_type: 
 
 
 def _is_price_change(old: Rates, new: Rates) -> bool:
-    """Whether the same rates divide another price. The weights of several rates add up to the price."""
+    """Whether the price differs, but not the VAT rates. The weights of several rates sum to the price."""
     old_weights, new_weights = dict(old), dict(new)
     return old_weights.keys() == new_weights.keys() and sum(old_weights.values()) != sum(new_weights.values())

@@ -1,7 +1,8 @@
 """The items of an order, and the ways to select them.
 
 A family ticket for three with one dinner and a donation is five items: three tickets, an add-on and the
-donation. Four of them are places, and three are priced units. `registration.py` explains the stored fields.
+donation. `places` selects the four items that need capacity, and `priced_units` the three that have a price
+of their own. `registration.py` explains how the fields are stored.
 """
 
 from __future__ import annotations
@@ -27,8 +28,10 @@ class EncryptedPayload(Struct):
 
 
 class AddOnStatus(StrEnum):
-    """Whether an add-on has its place: given, held until it is paid, or waiting in line. Two say why it has
-    none and is not active: it was full, or it was held and not paid in time."""
+    """Whether an add-on has its seat (`GIVEN`), has it until a payment deadline (`HELD`), or is waitlisted.
+
+    A `FULL` add-on found no seat, and an `EXPIRED` one was not paid in time. Neither is active.
+    """
 
     GIVEN = "given"
     HELD = "held"
@@ -40,9 +43,9 @@ class AddOnStatus(StrEnum):
 class AddOn(Struct, frozen=True):
     """Marks an item as an add-on to a ticket of the same registration, such as a workshop or a dinner.
 
-    `ticket` is the number of that ticket. `arrival` is the arrival number of the request, which
-    determines the place in line. `until_ms` is the log time at which a held one is released. `missed_ms` is
-    as in `Payment`.
+    `ticket` is the number of that ticket. `arrival` is the arrival number of the request, which determines
+    the waitlist position. `until_ms` is the log time at which a held add-on is released. `missed_ms` is the
+    missed bank transfer deadline, if the add-on is held for a grace period.
     """
 
     ticket: int
@@ -65,7 +68,7 @@ class Visits(Struct, frozen=True):
 
 
 class Ticket(Struct):
-    """A ticket, or an add-on to one. `number` is unique in the event."""
+    """An item of an order: a ticket, an add-on or a donation. `number` is unique in the event."""
 
     number: int
     ticket_type: str = field(name="category")
@@ -87,7 +90,7 @@ class Ticket(Struct):
     visits: tuple[Visits, ...] | UnsetType = UNSET
     """The check-ins on each check-in list. `checked_in_ms` is the first of all."""
     kept_minor: int | UnsetType = UNSET
-    """The cancellation fee, or what stays a donation: 0 for a full refund, and unset until it is decided."""
+    """The cancellation fee, or the amount kept as a donation. 0 is a full refund; unset means undecided."""
     claimed: bool | UnsetType = UNSET
     """Whether `holder` has risen without a transfer to somebody else."""
     promised_minor: int | UnsetType = UNSET
@@ -119,7 +122,7 @@ class Ticket(Struct):
     list_minor: int | UnsetType = UNSET
     """The price for all days when the ticket was ordered, if late joiners pay less."""
     late_join: LateJoin | UnsetType = UNSET
-    """Replaces the order's time and days of purchase in this ticket's price."""
+    """Set if the ticket got its seat after the purchase. Its price is then prorated from that time."""
     rebooked: bool | UnsetType = UNSET
     """The ticket has moved to another date, and its access code stays used at this one."""
     part_of: int | UnsetType = UNSET
@@ -127,9 +130,9 @@ class Ticket(Struct):
     donation: bool | UnsetType = UNSET
     """Set if the ticket type is a donation and admits nobody."""
     terms: GrantedTerms | UnsetType = UNSET
-    """Its own refund rights, in addition to those of its order."""
+    """The ticket's own refund terms, in addition to those of its order."""
     smallest_group: int | UnsetType = UNSET
-    """The smallest group of its private slot when the slot was booked (since rules 15)."""
+    """The minimum group size of the ticket's private slot at the time of booking (since rules 15)."""
 
     @property
     def admits(self) -> bool:
@@ -206,7 +209,7 @@ class Ticket(Struct):
 
 
 def leading_numbers(items: Sequence[Ticket]) -> list[int]:
-    """Return the numbers that stand for these items: a ticket includes its group and its add-ons."""
+    """Return the items' numbers, without further group members and without add-ons of listed tickets."""
     numbers = {item.number for item in items}
     return [
         item.number
@@ -247,7 +250,7 @@ class OrderItems:
         return [item for item in self.items if (item.active or with_ended) and item.part_of is UNSET]
 
     def tickets_and_donations(self, *, with_ended: bool = False) -> list[Ticket]:
-        """Return the items except add-ons, as they were requested. An order ends with the last one."""
+        """Return the items except add-ons. An order ends when the last of these items is cancelled."""
         return [item for item in self.items if (item.active or with_ended) and item.addon is UNSET]
 
     def guests(self, *, with_ended: bool = False) -> list[Ticket]:
@@ -255,7 +258,10 @@ class OrderItems:
         return [item for item in self.items if (item.active or with_ended) and (item.payload or item.person)]
 
     def rebooked_items(self) -> list[Ticket]:
-        """Return the tickets and donations that a rebooking has moved. Rules before 13 marked none."""
+        """Return the tickets and donations that a rebooking has moved.
+
+        If none is marked, as under rules before version 13, return all of them.
+        """
         items = self.tickets_and_donations()
         return [item for item in items if item.rebooked] or items
 
@@ -305,7 +311,7 @@ class OrderItems:
 
     @property
     def is_donation(self) -> bool:
-        """Whether it has nothing but donations."""
+        """Whether all active items are donations."""
         return {ticket.donation for ticket in self.items if ticket.active} == {True}
 
     def ticket_kinds(self) -> tuple[str, ...]:

@@ -17,7 +17,7 @@ class OwnedPayload(NamedTuple):
 
 
 def payload_of(registration: Registration, ticket_number: int | None) -> OwnedPayload:
-    """The data of a ticket's own holder, or else of the contact."""
+    """Return the payload of a ticket's own holder, or the contact's payload if the ticket has none."""
     for ticket in registration.items:
         if ticket.number == ticket_number and ticket.payload is not None:
             return OwnedPayload(ticket.payload, ticket.person or registration.person)

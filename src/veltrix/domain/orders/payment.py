@@ -23,10 +23,10 @@ class PaymentMethod(StrEnum):
 
 
 class Arrangement(StrEnum):
-    """A payment arrangement by the organizer, which overrides the event's payment terms. Such seats are never
-    held.
+    """A payment arrangement by the organizer, which overrides the event's payment terms.
 
-    Complimentary tickets and tickets paid elsewhere appear in no charge, invoice or refund.
+    Tickets with an arrangement are never held for payment. Complimentary tickets and tickets paid elsewhere
+    appear in no charge, invoice or refund.
     """
 
     FREE = "free"
@@ -97,7 +97,10 @@ class PromisedRefund(Struct, frozen=True):
 
 
 class GrantedTerms(Struct, frozen=True):
-    """The published refund terms when a ticket got its place, at log time `at_ms`, in a moved event."""
+    """The refund terms that were published at log time `at_ms`, when a ticket got its place.
+
+    A move of the event before that time does not restrict these terms (see `money/refunds.py`).
+    """
 
     at_ms: int
     promised: tuple[PromisedRefund, ...]
@@ -126,9 +129,7 @@ class OpenedPayment(Struct, frozen=True):
     id: str
     amount_minor: int
     closing_until_ms: int | UnsetType = UNSET
-    """Set once the hold has expired: the latest time until which seats wait for the provider's final
-    result.
-    """
+    """Set once the hold has expired: until when the seats stay reserved for the provider's final result."""
     of_giver: bool | UnsetType = UNSET
     """Whether a previous holder started the payment. Rules 10 and earlier set this instead of `payer`."""
     not_for: tuple[int, ...] | UnsetType = UNSET

@@ -7,9 +7,10 @@ Personal data is only in the encrypted `payload`.
 Fields that are `UNSET` by default were added after the first release. Unset ones are not written, so stored
 registrations keep their bytes. "Rules 10" is version 10 of the business rules.
 
-A new `RegistrationStatus` joins the sets below that class, and needs the text `console/person_status/NAME`.
-Both databases' commits restrict which statuses may change their arrival number. Tests do not find every place
-that forgets a status, so search the source, the SQL and the templates for the most similar one.
+To add a `RegistrationStatus`, put it in the sets below that class and add the text
+`console/person_status/NAME`. The commit code of both databases restricts which statuses may change their
+arrival number. Tests do not find every place that forgets a status, so search the source, the SQL and the
+templates for the most similar existing status.
 """
 
 from __future__ import annotations
@@ -285,7 +286,7 @@ class Registration(OrderItems, Struct):
     approved: bool | UnsetType = UNSET
     """False for an application, True once approved (which allows days to pay), and otherwise unset."""
     entry: Entry | UnsetType = UNSET
-    """The entry in the event's draw (lottery), if the registration was made before the draw finished."""
+    """The entry in the event's draw, if the registration was made before the draw finished."""
     donor_invitation: int | UnsetType = UNSET
     """The invitation of somebody who only donated. It is accepted if they add a ticket."""
 
@@ -301,7 +302,7 @@ class Registration(OrderItems, Struct):
 
     @property
     def undrawn_arrival(self) -> int:
-        """An arrival number that a draw does not change."""
+        """The arrival number from before the draw, which assigns a new one."""
         return self.arrival if self.entry is UNSET else self.entry.arrival
 
     def held_since(self, holder: int) -> int:
@@ -376,7 +377,7 @@ class Registration(OrderItems, Struct):
 
     @property
     def pay_by_ms(self) -> int | None:
-        """The deadline that its buyer is shown. A grace period is no promise, because it can end any time."""
+        """The payment deadline shown to the buyer, without any grace period, which can end at any time."""
         return self.overdue_since_ms or self.hold_deadline_ms
 
     @property
@@ -411,7 +412,7 @@ class Registration(OrderItems, Struct):
         ]
 
     def waits(self) -> bool:
-        """Whether it is on the waitlist, or one of its add-ons is."""
+        """Whether the registration or one of its add-ons is on the waitlist."""
         if self.status is RegistrationStatus.WAITLISTED:
             return True
         return self.status in SEATED and any(
@@ -459,7 +460,10 @@ class Registration(OrderItems, Struct):
         return sum(ticket.fee_minor for ticket in self.items)
 
     def spendable_minor(self) -> int:
-        """Return the money available for tickets and fees. If expired, that includes other payers' money."""
+        """Return the money available for tickets and fees.
+
+        For an expired registration, this includes the undecided money of previous holders.
+        """
         if self.account is UNSET:
             return 0 if self.payment is UNSET else self.payment.paid_minor
         spendable_minor = self.account.spendable_minor()

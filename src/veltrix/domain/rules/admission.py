@@ -149,7 +149,7 @@ def ticket_code_at(spec: EventSpec, ticket: Ticket, now_ms: int) -> AccessCode |
 
 
 def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> StepResult | None:
-    """Refuse if a party that gets no seats cannot join the waitlist."""
+    """Refuse if an order that gets no seats cannot join the waitlist."""
     event = context.event_state
     waitlist = context.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
@@ -367,10 +367,12 @@ def second_application_refusal(context: Context, person: str) -> StepResult | No
 
 def _holdings(context: Context, person: str) -> Person:
     """The person's orders and tickets that count towards limits."""
-    held = context.event_state.person(person)
+    holdings = context.event_state.person(person)
     if context.counts_donations:
-        return Person(held.registrations + held.donation_orders, held.ticket_count + held.donations)
-    return held
+        return Person(
+            holdings.registrations + holdings.donation_orders, holdings.ticket_count + holdings.donations
+        )
+    return holdings
 
 
 def _unpaid(context: Context, mailbox_or_network: str) -> int:
@@ -427,10 +429,9 @@ def network_refusal(
 
 
 def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) -> bool:
-    """Whether the order takes its IP network beyond its share of unpaid tickets, and so may become
-    provisional.
+    """Whether the order takes its IP network beyond its share of unpaid tickets.
 
-    A network's first unpaid order never does.
+    Such an order may become provisional. A network's first unpaid order never exceeds the share.
     """
     spec = context.event.spec
     unpaid = _unpaid(context, origin.network)

@@ -47,7 +47,7 @@ def awaits_invoice_address(registration: Registration) -> bool:
 
 
 def order_awaiting_invoice(registration: Registration) -> str | None:
-    """The order whose buyer asked for an invoice when registering, until it is issued."""
+    """Return the id of the order whose requested invoice has not been issued yet, or None."""
     return None if registration.invoice_wish is UNSET else order_of_holder(registration, holder=1)
 
 
@@ -111,7 +111,7 @@ def charged_to(
     invoiced_types = {
         ticket.number: ticket.invoiced_as for ticket in registration.items if ticket.invoiced_as
     }
-    # Its `pot` says whether it is a price, a fee, or money that the organizer has yet to keep or refund.
+    # A charge's `pot` says whether it is a price, a fee, or money that the organizer may still refund.
     for charge in sorted(charges, key=lambda charge: charge.ticket_number):
         for line in _lines_of(
             event, charge, find_slot(event.spec, slot_keys.get(charge.ticket_number)), language

@@ -83,8 +83,10 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     grant_paid_addons(context, after)
     # The fact records one reason for the cancellation. If several apply, the last one below wins.
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
-    places = {item.number for item in verdict.items if not item.donation and context.has(Fix.ONE_NOTICE)}
-    reason = called_off_reason(context.event.spec, registration, places or verdict.numbers) or reason
+    place_numbers = {
+        item.number for item in verdict.items if not item.donation and context.has(Fix.ONE_NOTICE)
+    }
+    reason = called_off_reason(context.event.spec, registration, place_numbers or verdict.numbers) or reason
     if body.suspicious:  # one of many unpaid orders from the same network or mailbox
         reason = SUSPICIOUS
         _mark_suspicious(after)
@@ -100,10 +102,10 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     )
     result = accepted(fact, *confirm_if_paid(context, after, reason))
     if (body.ticket_number is None or body.together) and not ends_order and context.has(Fix.UNIFORM_RETURNS):
-        further = [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
-        if further and context.has(Fix.ONE_NOTICE):
-            fact.together = (verdict.items[0].number, *further)
-        result.then = partial(announce_further_items, context, fact, further)
+        other_numbers = [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
+        if other_numbers and context.has(Fix.ONE_NOTICE):
+            fact.together = (verdict.items[0].number, *other_numbers)
+        result.then = partial(announce_further_items, context, fact, other_numbers)
     return result
 
 
@@ -114,7 +116,9 @@ def _mark_suspicious(after: Registration) -> None:
 
 
 def _verdict(context: Context, registration: Registration, body: Cancel) -> ReturnVerdict | StepResult:
-    """An attendee's link, for which `envelope.ticket_number` is set, gives access only to that attendee's
+    """Judge the return that the command asks for, or refuse the command.
+
+    An attendee's link, for which `envelope.ticket_number` is set, gives access only to that attendee's
     ticket.
     """
     is_attendee = context.envelope.ticket_number is not None
@@ -154,11 +158,14 @@ def _apply_course_fee(
 ) -> None:
     """Replace the fees of the confirmed tickets with this date's share of the course's fee."""
     # The share includes a fee for each donation, even if the organizer has yet to decide about it.
-    spared = [item for item in before.donations() if item.number in verdict.unpromised]
+    undecided_donations = [item for item in before.donations() if item.number in verdict.unpromised]
     fee_minor -= sum(
-        item.price_minor - ticket_refund_minor(item, verdict.percents.get(item.number, 0)) for item in spared
+        item.price_minor - ticket_refund_minor(item, verdict.percents.get(item.number, 0))
+        for item in undecided_donations
     )
-    charged_tickets = with_fee(before, max(0, fee_minor), spared, charge_now=context.by_registrant)
+    charged_tickets = with_fee(
+        before, max(0, fee_minor), undecided_donations, charge_now=context.by_registrant
+    )
     # `with_fee` returns the same object for a ticket that it leaves alone. Such tickets stay as in `after`.
     after.items = tuple(
         ticket if charged_ticket is original else charged_ticket

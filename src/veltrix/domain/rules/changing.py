@@ -128,21 +128,24 @@ def move(context: Context, body: Move) -> StepResult:
 
 def _accept_move(context: Context, before: Registration, after: Registration, body: Move) -> StepResult:
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, ticket_number=body.ticket_number)
-    further = [
+    other_numbers = [
         item.number
         for item in after.priced_units()
         if item.number != body.ticket_number and item.kind != before.item(item.number).kind
     ]
-    if further and context.has(Fix.ONE_NOTICE):
-        fact.together = (body.ticket_number, *further)
+    if other_numbers and context.has(Fix.ONE_NOTICE):
+        fact.together = (body.ticket_number, *other_numbers)
     result = accepted(fact, *confirm_if_paid(context, after))
     if body.whole_type:
-        result.then = partial(announce_further_items, context, fact, further)
+        result.then = partial(announce_further_items, context, fact, other_numbers)
     return result
 
 
 def _moved_items(context: Context, order: Registration, body: Move) -> dict[int, str | None]:
-    """Return the numbers that move, further members of group tickets last, each with its new type if any."""
+    """Map the number of each item that moves to its new ticket type, or to None if it keeps its type.
+
+    Further members of group tickets come last.
+    """
     retyped, numbers = [body.ticket_number], list(body.together or ())
     named = active_ticket(order, body.ticket_number)
     if named and body.whole_type and not context.by_registrant:
@@ -159,6 +162,7 @@ def _moved_items(context: Context, order: Registration, body: Move) -> dict[int,
 
 
 def _binds_private_groups(context: Context, order: Registration) -> bool:
+    """Whether this command must keep the group of a private slot together."""
     return context.has(Fix.PRIVATE_GROUPS) and context.enforces(Policy.SMALLEST_GROUP) and not order.visit
 
 
@@ -243,9 +247,7 @@ def _kind_after_move(
 
 
 def _is_even_swap(ticket: Ticket, moved: Ticket, old_type: TicketType, new_type: TicketType) -> bool:
-    """Whether an add-on is replaced by an alternative with the same price and tax, so the invoice can
-    stay.
-    """
+    """Whether an add-on is swapped for one with the same price and tax, so that its invoice stays valid."""
     are_alternatives = bool(ticket.slot and moved.slot) or (
         old_type.group is not None and old_type.group == new_type.group
     )

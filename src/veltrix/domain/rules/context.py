@@ -45,7 +45,7 @@ class Context:
 
     @property
     def timed_spec(self) -> EventSpec:
-        """The event's settings, for the rules whose earlier versions overlook a postponement."""
+        """The event's settings for checks of times. Older rules versions ignore a postponement here."""
         return self.event.spec if self.has(Fix.UNKNOWN_TIMES) else self.event.spec.as_planned()
 
     @property
@@ -117,5 +117,5 @@ def refused(refusal: Refusal, detail: str) -> StepResult:
 
 
 def accepted(*facts: Fact) -> StepResult:
-    """An accepted command with its facts; none if there was nothing to change."""
+    """Accept the command with these facts. There are no facts if nothing had to change."""
     return StepResult(list(facts))

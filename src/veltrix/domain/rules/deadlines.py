@@ -145,7 +145,7 @@ def forget_missed_deadlines(after: Registration) -> None:
 
 
 def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Ticket | None = None) -> int:
-    """Until when the registration's hold, or that of one add-on, continues as overdue; 0 if it does not."""
+    """Return until when the hold of the registration or of `addon` continues as overdue, or 0."""
     payment = payment_of(registration)
     postponed_until_ms = (registration.hold_deadline_ms or 0) + limits.POSTPONED_HOLD_MS
     if payment.questions:  # bank payments that the organizer has yet to assign may belong to it

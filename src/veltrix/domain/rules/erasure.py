@@ -22,7 +22,7 @@ from veltrix.domain.values import replace
 
 
 def erase_person(context: Context, body: ErasePerson) -> StepResult:
-    """Record a person's erasure, and cancel their open applications and lottery entries without seats."""
+    """Record a person's erasure, and cancel their open applications and draw entries without seats."""
     event = context.event
     facts = [Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person)]
     for registration_id in _entries_without_seats(context, body.person)[: limits.ENTRIES_PER_ERASURE]:
@@ -52,9 +52,7 @@ def _entries_without_seats(context: Context, person: str) -> list[str]:
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
-    """Replace the encrypted data of the contact, a ticket's holder or a former holder, in any order
-    status.
-    """
+    """Replace the encrypted data of the contact, a ticket's holder or a former holder, in any status."""
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration

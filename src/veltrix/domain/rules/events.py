@@ -160,7 +160,10 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
 
 
 def restore_vat(context: Context, body: RestoreVat) -> StepResult:
-    """Replace the VAT history, even of a finished event, whose `changed_ms` must stay the time of its end."""
+    """Replace the VAT history, even of a finished event.
+
+    `changed_ms` is not updated, because it records when a finished event ended.
+    """
     event = context.event
     if event.version != body.if_version:
         return _version_conflict(event, body.if_version)
@@ -180,7 +183,11 @@ def _has_only_automatic_change(event: Event, version: int) -> bool:
 
 
 def _has_just_ended(context: Context) -> bool:
-    """The API looks for check-ins, because the rules do not load all orders."""
+    """Whether the event ended so recently that it can still be rescheduled or cancelled.
+
+    Newer rules allow the longer period for unattended events. The API checks that nobody was checked in,
+    because the rules do not load all orders.
+    """
     return has_just_ended(context.event, context.now_ms, is_unattended=context.has(Fix.POSTPONEMENT))
 
 
@@ -243,7 +250,7 @@ def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
 
 
 def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:
-    """Set what the ticket lottery publishes as proof. An existing draw (`before`) keeps its options."""
+    """Set what the draw publishes as proof. An existing draw (`before`) keeps its options."""
     if spec.draw is None or not context.has(Fix.DRAW_PROVES_WINNERS):
         return spec
     draw = replace(
@@ -370,9 +377,10 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
 
 
 def _restore_postponement(context: Context, postponed_ms: int) -> StepResult:
-    """Record the postponement that earlier rules forgot at the cancellation, whose time is `changed_ms`.
+    """Record that a cancelled event had been postponed, which older rules did not store.
 
-    If a course was under way, the days that were over by then still count as held.
+    `changed_ms` is the time of the cancellation. If a course was under way, the days that were over at the
+    postponement count as having taken place.
     """
     event, spec = context.event, context.event.spec
     if spec.abandoned:

@@ -1,6 +1,6 @@
 """Rechecks and reprices an existing order (a `Registration`) when it gets, or gets back, its seats.
 
-An order may wait for weeks for approval, a lottery win, promotion from the waitlist or a late payment.
+An order may wait for weeks for approval, a win in a draw, promotion from the waitlist or a late payment.
 Suppose that Ada waits with a Friday ticket and a Sunday ticket, and seats become free on Saturday. Her Friday
 ticket has "lapsed": its days or time slot are over or cancelled. That ticket is cancelled without a fee, and
 she gets a seat for Sunday.
@@ -161,12 +161,16 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int, most: i
     spec, after = event.event.spec, order.following(now_ms)
     fact = Fact(FactKind.REGISTRATION_CANCELLED, order.event, event.event.organizer, after)
     if any(ticket.number not in lapsed_numbers for ticket in order.tickets()):
-        first = min(lapsed_numbers)
-        fact.kind, fact.ticket_number = FactKind.REGISTRATION_TICKET_CANCELLED, first
+        first_number = min(lapsed_numbers)
+        fact.kind, fact.ticket_number = FactKind.REGISTRATION_TICKET_CANCELLED, first_number
         reasons = {number: called_off_reason(spec, order, {number}) for number in sorted(lapsed_numbers)}
-        alike = [order.item(number) for number, reason in reasons.items() if reason == reasons[first]]
-        if further := [number for number in leading_numbers(alike) if number != first][: most - 1]:
-            fact.together = (first, *further)
+        items_with_same_reason = [
+            order.item(number) for number, reason in reasons.items() if reason == reasons[first_number]
+        ]
+        if other_numbers := [
+            number for number in leading_numbers(items_with_same_reason) if number != first_number
+        ][: most - 1]:
+            fact.together = (first_number, *other_numbers)
         lapsed_numbers = {item.number for item in order.items if fact.is_about(item)}
     _cancel_without_fee(after, lapsed_numbers if fact.ticket_number else order.item_numbers())
     fact.reason = called_off_reason(spec, order, lapsed_numbers) or LAPSED

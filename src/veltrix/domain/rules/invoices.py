@@ -292,8 +292,8 @@ def _add_invoice(
     lines, starts, ends = _with_service_days(
         charged.lines, other_charges.lines, period, earlier_documents, undated
     )
-    if held_until := _end_before_pause(spec, lines, starts, ends):
-        ends, undated = held_until, UNSET
+    if end_before_pause := _end_before_pause(spec, lines, starts, ends):
+        ends, undated = end_before_pause, UNSET
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
     is_replacement = earlier_documents and earlier_documents[-1].cancels and not is_addition
@@ -387,7 +387,10 @@ def _holder_of(registration: Registration, order: str) -> int:
 
 
 def _end_before_pause(spec: EventSpec, lines: Sequence[InvoiceLine], starts: str, ends: str) -> str:
-    """Return the end of the held days, if the invoice has only fees and a pause has cut its period short."""
+    """Return the end of the last day that took place, if a paused course's invoice has only fees.
+
+    Return "" if the invoice's period of service needs no shortening.
+    """
     if (spec.has_date() and ends == spec.ends_local) or any(line.day or not line.kept for line in lines):
         return ""
     return max((day.ends_local for day in spec.held_days() if starts < day.ends_local <= ends), default="")

@@ -131,7 +131,7 @@ def next_version(context: Context, registration: Registration, **changes: object
 
 
 def further_facts(event: EventState, first: Fact, numbers: Sequence[int], now_ms: int) -> list[Fact]:
-    """Repeat an applied fact for each further item that it changed, because a webhook names one item."""
+    """Repeat the applied fact `first` for each item in `numbers`, because a webhook names only one item."""
     order = first.registration and event.registrations[first.registration.id]
     assert order is not None, "its items were just changed"
     facts = []
@@ -156,7 +156,10 @@ def announce_further_items(context: Context, first: Fact, numbers: Sequence[int]
 
 
 def store_account_fixes(rules_version: int, after: Registration) -> None:
-    """Store the fixes that apply to the account, because previews settle it without a rules version."""
+    """Record in the account which fixes of the rules apply to it.
+
+    Previews settle an account without knowing the rules version, so they rely on these flags.
+    """
     if after.account and after.account.test_payments and rules_version >= Fix.REAL_REFUNDS.since:
         after.account = replace(after.account, separates_test_money=True)
     if after.account and rules_version >= Fix.DONATION_IS_NO_FEE.since:

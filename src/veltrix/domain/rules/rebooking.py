@@ -48,8 +48,10 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
     # Donations that the command does not name stay with a cancelled date.
     may_stay = context.has(Fix.DONATION_IS_NO_FEE) and context.event.status is EventStatus.CANCELLED
-    staying = {item.number for item in registration.donations() if may_stay}.difference(body.ticket_numbers)
-    if sorted((*body.ticket_numbers, *staying)) != sorted(
+    staying_donations = {item.number for item in registration.donations() if may_stay}.difference(
+        body.ticket_numbers
+    )
+    if sorted((*body.ticket_numbers, *staying_donations)) != sorted(
         ticket.number for ticket in registration.active_tickets()
     ):
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
@@ -183,8 +185,10 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     event = context.event
     after = next_version(context, registration)
     after.items = tuple(_joined_ticket(ticket, body) for ticket in after.items)
-    own_terms = dict(zip(body.ticket_numbers, body.ticket_terms or (), strict=False))
-    after.items = tuple(replace(item, terms=own_terms.get(item.number) or item.terms) for item in after.items)
+    terms_by_number = dict(zip(body.ticket_numbers, body.ticket_terms or (), strict=False))
+    after.items = tuple(
+        replace(item, terms=terms_by_number.get(item.number) or item.terms) for item in after.items
+    )
     books = bookkeeper_of(after)
     books.take_over(handover, body.ticket_numbers)
     books.test_payments += body.test_payments or ()
@@ -239,8 +243,9 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
 
 
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
-    """Return whether the handover matches this registration. Its `ticket_number` fields index the tickets
-    from 1.
+    """Whether the handover matches this registration.
+
+    The handover's `ticket_number` fields are positions in `body.ticket_numbers`, counted from 1.
     """
     handover = body.handover
     ticket_count = len(body.ticket_numbers)

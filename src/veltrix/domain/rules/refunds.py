@@ -392,7 +392,10 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
 def refundable_at_door(
     order: Registration, positions: Sequence[Position], numbers: Collection[int], rules: int
 ) -> list[Position]:
-    """Select what the box office pays for these tickets: no fee, and for used ones only what is owed."""
+    """Select the positions that the box office may refund for the tickets with these numbers.
+
+    Fees are excluded. For a used ticket, only money that is already owed is included.
+    """
     used = used_items(order) if rules >= Fix.UNIFORM_RETURNS.since else ()
     return [
         position
@@ -557,7 +560,7 @@ def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> No
 
 
 def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
-    """Waive as much of the fees as the refund leaves unpaid. Owed money of another payment may replace it."""
+    """Waive the refunded fees, but only as far as the registration's remaining money cannot pay them."""
     refunded = Counter[int]()
     for part in parts:
         if _is_retained(after, part):

@@ -3,7 +3,7 @@
 Suppose that Ada asks for two tickets, so `body.ticket_types` holds two ticket type keys. The request first
 passes the `*_refusal` checks, each of which returns a refusal or None. If two seats are free, her
 registration is confirmed, or held until she pays; otherwise it is waitlisted. If the event selects its
-attendees, the registration becomes an application for approval or an entry in a draw (lottery) instead.
+attendees, the registration becomes an application for approval or an entry in a draw instead.
 
 Every outcome, even a refusal, is recorded as a fact with the new registration. `context.has(Fix.…)` guards
 later corrections, so that old commands replay with the same result.

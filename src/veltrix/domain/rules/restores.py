@@ -17,7 +17,7 @@ from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context, accepted
 
 _ALPHABET: Final = "0123456789BCDFGHJKLMNPQRSTVWXZ"  # without vowels, so that it spells no words
-_RANGE_CHARS: Final = 6  # a different name for each second of 23 years
+_RANGE_CHARS: Final = 6  # enough for a different name in each second of 23 years
 
 
 def mark_restored(context: Context, body: MarkRestored) -> StepResult:
@@ -37,6 +37,7 @@ def invoice_range(restored_ms: int) -> str:
 
 
 def restore_code(restored_ms: int) -> str:
+    """Encode the time of a restore as a short code, such as `GJ4K7P`."""
     seconds = restored_ms // 1000
     name = ""
     for _ in range(_RANGE_CHARS):

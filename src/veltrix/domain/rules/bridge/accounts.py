@@ -225,7 +225,7 @@ def _payment_id(registration: Registration, money: Money) -> str:
 
 
 def is_converted(registration: Registration, payment: ReceivedPayment) -> bool:
-    """Whether old rules recorded the payment. Its shares at other occurrences then have other ids."""
+    """Whether old rules recorded the payment, in which case its shares at other dates have other ids."""
     return payment.id == _payment_id(registration, Money(payment.source, 0, payment.reference, payment.at_ms))
 
 

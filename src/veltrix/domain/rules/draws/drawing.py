@@ -1,4 +1,4 @@
-"""Rules for the steps of a draw, a ticket lottery whose result anybody can verify.
+"""Rules for the steps of a draw, which allots tickets at random in a way that anybody can verify.
 
 The order of the entries depends on a secret, whose hash (the commitment) is published in advance, and
 optionally on a beacon: a public service that publishes an unpredictable signature in numbered rounds.

@@ -1,4 +1,4 @@
-"""Protects the entry list of a draw (ticket lottery) whose winners are publicly verifiable.
+"""Protects the entry list of a draw whose winners are publicly verifiable.
 
 Before closing, removals from the list are recorded for publication; after closing, entries are locked. The
 decider passes each rule's result through `guard_entries`. The guard inspects the resulting facts instead of
@@ -94,8 +94,8 @@ def _removal(context: Context, before: Registration, after: Registration) -> Rem
         return Removal.CHANGED
     if after.status is not RegistrationStatus.ENTERED:
         return Removal(_why_skipped(context))
-    is_same = _ticket_types(context, after) == _ticket_types(context, before)
-    return None if context.by_registrant or is_same else Removal.CHANGED
+    has_same_types = _ticket_types(context, after) == _ticket_types(context, before)
+    return None if context.by_registrant or has_same_types else Removal.CHANGED
 
 
 def _why_skipped(context: Context) -> EntryOutcome:

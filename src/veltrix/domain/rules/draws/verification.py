@@ -1,4 +1,4 @@
-"""The rule that admits a registration to a draw (ticket lottery) once its e-mail address is confirmed.
+"""The rule that admits a registration to a draw once its e-mail address is confirmed.
 
 Somebody who enters a draw is `UNVERIFIED` until they confirm a mail, which submits `VerifyEntry`. Addresses
 appear here only as hashes: `person` identifies the contact's address, and `mailbox` the inbox that it leads
