@@ -105,7 +105,7 @@ class Since:
     NOTE_CHANGES: Final = 14
     STORED_VAT: Final = 15  # no process loses an event's VAT history
     LIST_COLUMNS: Final = 15  # a printed list can have several answers
-    PRESENTATIONS: Final = 15  # no process gives the link to join to all tickets, or evicts a card's picture
+    PRESENTATIONS: Final = 15  # every process limits who gets the join link and keeps presentation images
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {

@@ -150,9 +150,9 @@ class EventState:
     The ledger stores only the total, and recounts the tickets when it loads the event.
     """
     unpaid_donations: Counter[str] = field(default_factory=Counter)
-    """The same for donations, which only earlier rules versions limit. The stored total includes them."""
+    """Unpaid donations, counted like `unpaid`. Only older rules limit them; the stored total has both."""
     entries: Entries = field(default_factory=Entries)
-    """The entries of the ticket lottery (draw). They are complete only while a draw is pending."""
+    """The entries of the draw. They are complete only while a draw is pending."""
     occupancy: Occupancy | None = field(default=None, compare=False)
     """The taken reserved seats, or None without a seating plan."""
     # Caches of `need_of`, `always_offers` and `locked`, which are cleared when the event changes.

@@ -124,7 +124,7 @@ class Statement:
     withdrawn_minor: int = 0
     """The total that banks have withdrawn in chargebacks, including open disputes."""
     kept_donation_minor: int = 0
-    """The part of `total_minor` that stays of cancelled donations."""
+    """The part of `total_minor` that the organizer keeps from cancelled donations."""
 
     @property
     def paid_minor(self) -> int:

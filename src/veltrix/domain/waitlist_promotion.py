@@ -49,7 +49,7 @@ def can_seat(event: EventState, need: PoolDemand) -> bool:
 
 
 def can_extend(event: EventState, registration: Registration, need: PoolDemand) -> bool:
-    """Whether a seated party gets these further seats. The rest of its exclusive slots is its own."""
+    """Whether a seated party can get these further seats. It may fill up its own private slots."""
     own_slots = event.exclusive_slots.intersection(ticket.slot for ticket in registration.active_tickets())
     fits_own_slots = all(count <= event.pools[pool].free for pool, count in need if pool in own_slots)
     return fits_own_slots and can_seat(
@@ -58,7 +58,7 @@ def can_extend(event: EventState, registration: Registration, need: PoolDemand) 
 
 
 def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
-    """Return whether an entry of the ticket lottery (draw) gets its seats, whatever the waitlist mode.
+    """Return whether a draw entry gets its seats, whatever the waitlist mode.
 
     The seats must be free, and no earlier party that also fits may be waiting for one of the same pools.
     """
@@ -331,7 +331,10 @@ def _with_available_addons(
 
 
 def _fitting_needs(event: EventState, now_ms: int, *, as_planned: bool) -> list[PoolDemand]:
-    """With `as_planned`, the slots of a postponed event begin at their old times, as under earlier rules."""
+    """Return the needs of the waitlist's queues that can be given seats now.
+
+    With `as_planned`, the slots of a postponed event begin at their old times, as under earlier rules.
+    """
     if not event.waiting.parties or not _may_promote(event, now_ms):
         return []
     fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
@@ -415,9 +418,7 @@ def _with_promoted_addon(
 def _parties_ahead(
     heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, arrival: int, free: Mapping[str, int]
 ) -> list[tuple[int, str, PoolDemand]]:
-    """Return (arrival, key, need) of each head that came before `arrival` and lacks seats in a shared
-    pool.
-    """
+    """Return (arrival, key, need) of each earlier head that lacks seats in one of the pools of `need`."""
     pools = {pool for pool, _ in need}
     return [
         (*head, other_need)

@@ -62,7 +62,10 @@ def drop_test_mode_money(context: Context, after: Registration) -> None:
 
 
 def accepts_test_money(registration: Registration) -> bool:
-    """Whether a test card may pay: the order was paid only that way, or awaits its first online payment."""
+    """Whether a provider's test card may pay for the order.
+
+    That is allowed if the order has only test payments so far, or still awaits its first online payment.
+    """
     if registration.has_sample_invoice:
         return True
     payment = payment_of(registration)

@@ -64,8 +64,8 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     """Transfer a registration or one ticket to another person, or correct the contact's address.
 
     A single ticket becomes a registration of its own, which the previous holder cannot read or change. A
-    waitlisted party stays together instead, because it has one waitlist position. So do a group
-    ticket, which has one price, and the group in a private slot.
+    waitlisted party stays together instead, because it has one waitlist position. A group ticket, which has
+    one price, and the group in a private slot also stay together.
     """
     if body.corrects:
         # `body.order` is set if the address is that of a former holder.
@@ -336,7 +336,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
     after = _with_new_contact(context, body, registration)
     event = context.event_state
     entry = registration.entry
-    # A ticket lottery allows one entry per mailbox. Until its list is frozen, the entry follows the address.
+    # A draw allows one entry per mailbox. Until its list is frozen, the entry follows the address.
     is_draw_open = event.event.has_pending_draw and event.event.draw is None
     if is_draw_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
         if body.mailbox in event.entries.mailboxes:

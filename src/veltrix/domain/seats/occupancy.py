@@ -38,7 +38,7 @@ class _Run(NamedTuple):
 
 class Occupancy:
     def __init__(self, hall: Hall, taken: Iterable[str] = ()) -> None:
-        """Start with the `taken` seats. Unknown keys are ignored, because a reader's plan may be outdated."""
+        """Start with the `taken` seats. Unknown keys are ignored, because the plan may be outdated."""
         self.hall = hall
         self.taken: set[str] = set()
         self._free_masks = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
@@ -165,9 +165,9 @@ class Occupancy:
 
     def _span(self, keys: list[str]) -> _Run:
         """Return the span from the leftmost to the rightmost of these seats, in the row of the first one."""
-        places = [self.hall.positions[key] for key in keys]
-        positions = [position for row, position in places if row == places[0][0]]
-        return _Run(places[0][0], min(positions), max(positions) - min(positions) + 1)
+        coordinates = [self.hall.positions[key] for key in keys]
+        positions = [position for row, position in coordinates if row == coordinates[0][0]]
+        return _Run(coordinates[0][0], min(positions), max(positions) - min(positions) + 1)
 
     def _next_part(
         self, pool: str, free: dict[int, int], party_size: int, max_size: int, anchor: _Run | None

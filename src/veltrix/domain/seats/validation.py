@@ -29,9 +29,7 @@ def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec
 
 
 def check_hall(spec: EventSpec) -> Iterator[Fault]:
-    """Yield the faults in the plan's text, in the capacities of its pools, and in the ticket types' use of
-    them.
-    """
+    """Yield the faults in the plan's text, its pools' capacities, and the ticket types that use them."""
     try:
         hall = hall_of(spec)
     except HallError as error:

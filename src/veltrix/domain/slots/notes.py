@@ -12,7 +12,10 @@ from veltrix.domain.values import replace
 
 
 def notes_after(event: Event, spec: EventSpec, text: str) -> tuple[SlotNote, ...]:
-    """Give the text to the slots that `spec` cancels. A slot that reopens loses its note."""
+    """Return the event's slot notes after a change to `spec`.
+
+    The slots that `spec` newly cancels get `text` as their note. A slot that reopens loses its note.
+    """
     closed = _closed_keys(spec)
     notes = [replace(note, slots=tuple(sorted(closed.intersection(note.slots)))) for note in event.slot_notes]
     if text:

@@ -1,8 +1,7 @@
-"""The rules for the group in a private (exclusive) slot, after its order was placed.
+"""Rules that protect the group in a private (exclusive) slot after its order was placed.
 
-A room for three to six people is closed to others once Ada has booked it. So she moves her whole group or
-nobody, and returns either all tickets or so few that three remain. A function that returns a text returns the
-detail of a refusal, or an empty string.
+Suppose that Ada books a room for three to six people, which is then closed to others. She can move only her
+whole group to another slot. She can return all her tickets, or so few that three people remain.
 """
 
 from __future__ import annotations
@@ -18,14 +17,15 @@ from veltrix.domain.values import replace
 
 
 def private_party(spec: EventSpec, order: Registration, ticket: Ticket) -> list[Ticket]:
-    """Return the order's tickets in this ticket's slot, if that is private."""
+    """Return the order's tickets in this ticket's slot, or an empty list if the slot is not private."""
     return next((party for slot, party in _parties(spec, order) if slot.key == ticket.slot), [])
 
 
 def record_smallest_groups(spec: EventSpec, before: Registration | None, after: Registration) -> None:
-    """Store the smallest group in the tickets that enter a private slot, as a term of their purchase.
+    """Store the slot's minimum group size in the tickets that enter a private slot.
 
-    Passes are exempt, and so is an order that had a private slot without that term.
+    The size is a term of their purchase. Visits with a pass are exempt, and so is an order that already had a
+    private slot without that term.
     """
     old_parties = _parties(spec, before) if before else []
     if after.visit or any(not ticket.smallest_group for _, party in old_parties for ticket in party):
@@ -41,7 +41,7 @@ def record_smallest_groups(spec: EventSpec, before: Registration | None, after: 
 
 
 def too_small_rest(spec: EventSpec, order: Registration, returned: Sequence[Ticket]) -> str:
-    """Refuse a buyer's return that leaves a private slot to too few people."""
+    """Return the refusal's detail if a return would leave too few people in a private slot, or else ""."""
     numbers = {item.number for item in returned}
     for slot, party in _parties(spec, order):
         minimum = min(slot.row.min_people, *(ticket.smallest_group or 1 for ticket in party))
@@ -52,7 +52,10 @@ def too_small_rest(spec: EventSpec, order: Registration, returned: Sequence[Tick
 
 
 def broken_group(spec: EventSpec, before: Registration, after: Registration) -> str:
-    """Refuse a buyer's change that splits a private group, or that takes a private slot for too few."""
+    """Return the refusal's detail if a buyer's change breaks a private group, or else "".
+
+    A change must neither split the group nor take a private slot for too few people.
+    """
     for slot, party in _parties(spec, before):
         if len({after.item(ticket.number).slot for ticket in party}) > 1:
             return f"the group in slot {slot.key!r} moves only together"
@@ -71,6 +74,7 @@ def may_enter(spec: EventSpec, party: Sequence[Ticket], slot: Slot) -> bool:
 
 
 def _parties(spec: EventSpec, order: Registration) -> list[tuple[Slot, list[Ticket]]]:
+    """Return each private slot of the order, with the order's tickets in that slot."""
     by_slot = dict[str, list[Ticket]]()
     for ticket in order.tickets():
         if ticket.slot:

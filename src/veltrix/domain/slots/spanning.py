@@ -1,8 +1,8 @@
-"""Adjusts an event when the organizer changes time slots: the event's times cover the open slots, and
-existing slots keep their numbers.
+"""Adjusts an event when the organizer changes its time slots.
 
-A row is a programme item's slots, such as tours at 10:00, 10:30 and 11:00. `spec` holds the
-event's new settings, and `before` its previous settings.
+The event's times are extended to cover the open slots, and existing slots keep their numbers. A row is a
+programme item's slots, such as tours at 10:00, 10:30 and 11:00. `spec` holds the event's new settings, and
+`before` its previous settings.
 """
 
 from __future__ import annotations
@@ -86,15 +86,16 @@ def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
 
 
 def periods_of(spec: EventSpec) -> dict[str, Day]:
-    """Return the times of each day by its key, or those of an event without days by an empty key."""
+    """Return the times of each day by its key. An event without days has one period, with the key ""."""
     days = {day.key: Day(day.key, day.starts_local, day.ends_local) for day in spec.days}
     return days or {"": Day("", spec.starts_local, spec.ends_local)}
 
 
 def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
-    """Like `periods_of`, but without the extensions by slots. Times that `spec` changes count as chosen.
+    """Return the periods as the organizer chose them, without the automatic extensions for slots.
 
-    An event that consists of its slots has no times of its own, so it follows a correction of theirs.
+    A time that `spec` changes counts as chosen. If the event consists only of its slots, its period follows
+    the slots when their times are corrected.
     """
     old, new = periods_of(event.spec), periods_of(spec)
     follows_slots = old == new == _span_of_slots(event.spec) and not event.moves.unextended
@@ -104,7 +105,10 @@ def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
 
 
 def _span_of_slots(spec: EventSpec) -> dict[str, Day]:
-    """Like `periods_of`, from the first to the last open slot; empty if there is more to the event."""
+    """Return the period from the first to the last open slot, in the form of `periods_of`.
+
+    The result is empty unless the event is a single one without days that consists only of its slots.
+    """
     slots = outer_slots(spec, day=None)
     if (
         spec.days
@@ -123,7 +127,7 @@ def _cancelled_count(spec: EventSpec) -> int:
 
 
 def shortened_to_slots(spec: EventSpec, chosen: Mapping[str, Day]) -> EventSpec:
-    """Take back as much of the extensions as the open slots allow."""
+    """Shorten the event towards its `chosen` periods, as far as the open slots allow."""
     if spec.days:
         days = (replace(day, ends_local=chosen[day.key].ends_local) for day in spec.days)
         return extended_to_last_slot(spec.with_days(days))

@@ -53,7 +53,7 @@ class Slot(NamedTuple):
         return self.planned_start_ms, self.planned_end_ms
 
     def free(self, taken: int) -> int:
-        """The places that a new order can get."""
+        """Return how many seats a new order can get in this slot, of which `taken` are occupied."""
         return 0 if taken and self.row.exclusive else max(0, self.capacity - taken)
 
     def is_on_sale(self, now_ms: int) -> bool:
@@ -166,7 +166,10 @@ def compared_slots(before: EventSpec, after: EventSpec) -> Iterator[tuple[str, l
 
 
 def moved_rows(before: EventSpec, after: EventSpec) -> list[str]:
-    """The keys of the rows that have another time or place. A partly moved row gives its slots' keys."""
+    """Return the keys of the rows whose time or place has changed.
+
+    If only some slots of a row have changed, return the keys of those slots instead.
+    """
     keys = []
     for row_key, pairs in compared_slots(before, after):
         moved = [

@@ -12,7 +12,10 @@ from veltrix.domain.values import fields_of
 
 
 def newly_limited_types(event: Event, new: EventSpec) -> list[str]:
-    """Return the ticket types that keep their pools and get new ones. A draw's proof needs fixed pools."""
+    """Return the keys of the ticket types that keep their pools and get additional, newly created ones.
+
+    The list is empty once a draw has closed, because the draw's proof depends on the pools.
+    """
     if event.draw is not None:
         return []
     old_pools = {pool.key for pool in event.spec.pools}
@@ -34,8 +37,9 @@ def check_change(
 ) -> list[Fault]:
     """Return the faults of changing `old` into `new`.
 
-    Ticket types, pools and slots cannot be removed from a published event. Only the `unordered` ticket types
-    can get other pools, because a pool counts a ticket when it is ordered.
+    Ticket types, pools and slots cannot be removed from a published event. A ticket type can get other pools
+    only if it is in `unordered`, the types that nobody has ordered, because a pool counts a ticket at the
+    time of the order.
     """
     faults = check_spec(new, max_pools)
     if new.form.version < old.form.version:

@@ -435,7 +435,7 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_draw(spec: EventSpec) -> Iterator[Fault]:
-    """Validate the ticket lottery (draw)."""
+    """Validate the settings of the draw."""
     draw = spec.draw
     if draw is None:
         return

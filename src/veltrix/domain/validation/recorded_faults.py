@@ -79,5 +79,5 @@ _MESSAGES: Final[Mapping[str, str]] = {
 
 
 def recorded(fault: Fault) -> str:
-    """The detail of a refusal because of this fault."""
+    """Return the text that is stored as the detail of a refusal for this fault."""
     return f"{fault.field} {_MESSAGES.get(fault.code, fault.code).format_map(fault.params)}"

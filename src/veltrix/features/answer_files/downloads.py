@@ -1,7 +1,7 @@
 """Endpoints that download the files uploaded as form answers, and list the missing files.
 
-A file's `answer` is the token of its upload, and is empty if nothing was uploaded. `seat` is a ticket's
-number, or None if the question is about the whole registration.
+A file's `answer` is the token of its upload, and is empty if nothing was uploaded. Its `ticket_number` is
+None if the question is about the whole registration.
 """
 
 from __future__ import annotations

@@ -76,8 +76,7 @@ _PAGE_SIZE: Final = 25  # small, because loading a page delays the queries of ot
 _VERSION_CONFLICTS: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLICT.value})
 
 SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
-"""Mails an event's tickets to their holders. The mapping has an idempotency key for each person's keyed
-hash."""
+"""Mails an event's tickets to their holders. The mapping has an idempotency key for each person's hash."""
 
 
 class UnsentRefundAmounts(Protocol):
@@ -152,8 +151,7 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class _RegistrationPlan(msgspec.Struct, array_like=True):
-    """The requests (path and body) to send for one registration, or its `result` if there is nothing to
-    send."""
+    """The requests (path and body) to send for one registration, or its `result` if there are none."""
 
     registration: str
     version: int
@@ -491,8 +489,10 @@ class BulkActions:
         return amounts if amounts and not granted_refund_minor(event, registration) else {}
 
     async def _next_chunk(self, context: _Context) -> list[tuple[str, int, Registration | None]]:
-        """The next chunk of the selection as (id, version, registration). The registration is None if it has
-        changed since."""
+        """Return the next chunk of the selection as (id, version, registration).
+
+        The registration is None if it has changed since it was selected.
+        """
         done = context.job.done
         part_id = f"{context.id}.{context.progress.selection}.{done // _SELECTION_PART_SIZE}"
         part = await self._selections.get(context.organizer, part_id)

@@ -1,5 +1,7 @@
-"""Exports the registrations that match a filter in a background job, for large events. The job writes a
-temporary file, which the organizer downloads through the jobs API."""
+"""Exports the registrations that match a filter in a background job, for large events.
+
+The job writes a temporary file, which the organizer downloads through the jobs API.
+"""
 
 from __future__ import annotations
 

@@ -105,9 +105,8 @@ class JobOut(msgspec.Struct):
     stalled_since: str | UnsetType = UNSET
     indivisible: bool | UnsetType = UNSET
     idempotency_key: str | UnsetType = UNSET
-    ticket_count: int | UnsetType = msgspec.field(
-        default=UNSET, name="seats"
-    )  # the number of tickets that a `release_unpaid` job cancels
+    # The number of tickets that a `release_unpaid` job cancels.
+    ticket_count: int | UnsetType = msgspec.field(default=UNSET, name="seats")
     # The payment accounts, such as "mollie", whose statement is missing from an accounting export.
     missing_statements: list[str] | UnsetType = UNSET
 
@@ -157,8 +156,10 @@ class AccountingProgress(FileProgress):
 
 
 class _PublicProgress(AccountingProgress):
-    """What the API shows of the progress of any kind of job. It adds fields of `ImportProgress` and
-    `ActionProgress`."""
+    """The progress fields that the API shows for any kind of job.
+
+    This class adds those of `ImportProgress` and `ActionProgress`.
+    """
 
     mails: int | UnsetType = UNSET
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")

@@ -1,8 +1,9 @@
 """Job reports: the result of a background job for each registration or imported spreadsheet row.
 
 A bulk cancellation, for example, calls `JobReports.add` with "done" or "refused" for each registration. The
-results collect in the job's stored progress. To keep that small, every `limits.JOB_REPORT_ROWS` or so move to
-a separate document, a "part". GET /v1/jobs/{job}/report serves them all as JSON, CSV or a workbook.
+results collect in the job's stored progress. To keep the progress small, they move to a separate document, a
+"part", once there are `limits.JOB_REPORT_ROWS` of them. GET /v1/jobs/{job}/report serves all results as JSON,
+CSV or a workbook.
 
 Results hold no names, so erasing a person leaves them untouched. Names are looked up on reading: in the
 registration or, for an import preview, which has registered nobody yet, in a temporary `PeopleFile`.
@@ -44,8 +45,7 @@ EXPLAINED: Final = "explained"
 
 
 class ItemResult(msgspec.Struct, array_like=True):
-    """The result for a registration or an imported row. It stores no names, so that erasure does not have to
-    change it."""
+    """The result for a registration or an imported row. It has no names, so an erasure need not change it."""
 
     result: str
     registration: str = ""
@@ -136,8 +136,7 @@ def explain_problem(problem: Problem, language: str) -> str:
 
 
 class JobReports:
-    """Stores and serves reports. The latest rows are in the job's record; full parts move to separate
-    documents."""
+    """Stores and serves the reports of jobs."""
 
     def __init__(
         self, ports: Ports, signer: Signer, jobs: JobRunner, files: TemporaryFiles, isolation: Isolation

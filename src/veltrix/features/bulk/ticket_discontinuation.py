@@ -65,8 +65,8 @@ def discontinuation_requests(
 ) -> list[tuple[str, Any]]:
     """Return the path and body of the API requests that move a registration's tickets to the target type.
 
-    If `target_key` is empty, the requests cancel the tickets. Rules before 15 cannot change the tickets
-    `at_once`.
+    If `target_key` is empty, the requests cancel the tickets. With `at_once`, which needs rules version 15,
+    one request covers all tickets. Otherwise each ticket gets its own request.
     """
     path = f"/v1/registrations/{registration.id}"
     numbers = [ticket.number for ticket in registration.priced_units() if ticket.ticket_type == type_key]
@@ -117,6 +117,7 @@ class TicketDiscontinuation:
         self._api_client = requests
 
     async def can_change_at_once(self, event: Event) -> bool:
+        """Whether the event's rules version can cancel or move several tickets with one command."""
         return await self._gateway.has_rules(partition_of(event.id), Fix.ONE_NOTICE.since)
 
     async def prepare(

@@ -110,7 +110,6 @@ class OfflineConflict(msgspec.Struct, omit_defaults=True):
 
     registration: str
     ticket_number: int = msgspec.field(name="seat")
-    """The ticket number."""
     list: str
     reason: str
     device: str
@@ -303,8 +302,7 @@ class DoorAccess:
         occurrences = await self.dates_of(event.organizer, series_id)
         if not all(key.can_access_event(occurrence.event) for occurrence in occurrences):
             raise Problem("unknown_event")
-        # A link for a series lasts until the last occurrence ends, which is assumed to be as long as this
-        # one.
+        # A link for a series lasts until the last occurrence ends, assuming that it is as long as this one.
         to_last_occurrence_ms = (
             instant_ms(occurrences[-1].starts, event.spec.time_zone) - event.spec.planned_start_ms()
             if occurrences
@@ -382,17 +380,17 @@ class DoorAccess:
         """Give a link, if it exists, a new secret and id, and lock out the devices that used the old one."""
         if (link := await self.links.get(organizer, link_id)) is None:
             return
-        secret, old = self._new_secret(), link.document
-        successor = self.links.new(
+        secret, old_document = self._new_secret(), link.document
+        new_link = self.links.new(
             organizer,
             _hashed_id(DOOR_LINK_PREFIX, secret),
             msgspec.structs.replace(link.value, secret=secret),
-            old.created_ms,
-            event=old.event,
-            expires_ms=old.expires_ms,
+            old_document.created_ms,
+            event=old_document.event,
+            expires_ms=old_document.expires_ms,
         )
-        await self.links.add(successor)
-        for device in await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=old.event):
+        await self.links.add(new_link)
+        for device in await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=old_document.event):
             if device.value.link == link_id:
                 await self.revoke_device(organizer, device.id)
         await self.links.remove(organizer, link_id)
@@ -475,7 +473,8 @@ class DoorAccess:
         Retention is never shortened, so the call is harmless if the event is then not rescheduled.
         """
         for link in await self.links_following_event(event):
-            # For an older link, this was inferred from the event's end, which fails once the event moves.
+            # For an older link, `follows_event` was inferred from the event's end. That inference fails once
+            # the event moves, so the flag is stored now.
             link.value.follows_event = True
             await self.links.change(
                 link, link.value, expires_ms=max(link.document.expires_ms, ends_ms + _RETENTION_MS)
@@ -559,9 +558,7 @@ class DoorAccess:
         )
 
     async def authenticate_device(self, cached_event: CachedEvent, secret: str) -> Record[DoorDevice] | None:
-        """Return the device with this secret, unless it has ended or expired, and update its last-seen
-        time.
-        """
+        """Return the valid device with this secret, or None, and update its last-seen time."""
         device = (
             await self.devices.get(cached_event.event.organizer, _hashed_id(DOOR_DEVICE_PREFIX, secret))
             if secret
@@ -576,7 +573,7 @@ class DoorAccess:
         if device.value.link:
             await self._suspensions.refuse(device.document.organizer, device.value.link)
         if device.value.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
-            with suppress(PortError):  # a full disk or a concurrent update loses only this time
+            with suppress(PortError):  # a full disk or a concurrent update loses only the last-seen time
                 await self.devices.change(device, msgspec.structs.replace(device.value, seen_ms=now_ms))
         return device
 
@@ -651,7 +648,7 @@ class DoorAccess:
 
 
 def _needed_until_ms(spec: EventSpec) -> int:
-    """Return the end of the helpers' work. The wait for a new date is limited."""
+    """Return until when helpers are needed: the event's end, or a limited time after a postponement."""
     if spec.postponed_ms:
         return spec.postponed_ms + limits.POSTPONED_RETENTION_MS
     return extended_to_last_slot(spec).effective_end_ms()

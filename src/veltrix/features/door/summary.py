@@ -82,6 +82,10 @@ class DoorSummaryOperations:
 
 
 def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTotal]:
+    """Yield the totals by device, day, currency, payment method and kind of movement.
+
+    Only items in `ticket_numbers`, which has no add-ons or donations, are counted as tickets.
+    """
     groups = defaultdict[tuple[str, ...], _Movements](list)
     for journal_row, entry in movements:
         groups[journal_row.device, entry.day, journal_row.currency, entry.source, entry.kind].append(

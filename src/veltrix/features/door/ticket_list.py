@@ -53,8 +53,8 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
-_DOOR_CHANGES_KEPT: Final = 5_000
-_DOOR_TICKETS_KEPT: Final = 50_000
+_CACHED_CHANGES_MAX: Final = 5_000
+_CACHED_REGISTRATIONS_MAX: Final = 50_000
 
 _SYNCED_STATUSES: Final = frozenset(RegistrationStatus) - {RegistrationStatus.REFUSED}
 """Includes deleted registrations, because a device may still have their tickets."""
@@ -121,7 +121,9 @@ class DoorTicketCache(RecentFactsCache):
         self.last_erasure_seq = 0
         # By registration id: (fact sequence number, registration), and (registration version, tickets).
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
-        self._decrypted_tickets: LRUCache[str, tuple[int, list[DoorTicket]]] = LRUCache(_DOOR_TICKETS_KEPT)
+        self._decrypted_tickets: LRUCache[str, tuple[int, list[DoorTicket]]] = LRUCache(
+            _CACHED_REGISTRATIONS_MAX
+        )
 
     def publish(self, numbered: NumberedFact) -> None:
         if numbered.seq <= self.last:
@@ -134,7 +136,7 @@ class DoorTicketCache(RecentFactsCache):
         elif registration is not None and registration.status in _SYNCED_STATUSES:
             self._changed[registration.id] = (numbered.seq, registration)
             self._changed.move_to_end(registration.id)
-            if len(self._changed) > _DOOR_CHANGES_KEPT:
+            if len(self._changed) > _CACHED_CHANGES_MAX:
                 # Evict the oldest change. The cache now covers only the facts after that one.
                 _, (self.floor, _) = self._changed.popitem(last=False)
 
@@ -245,8 +247,7 @@ class DoorListOperations:
         return door_list
 
     def publish(self, numbered: NumberedFact) -> None:
-        """Apply a fact to its event's cache, if there is one. Facts arrive in the order of their
-        partition."""
+        """Apply a fact to its event's cache, if there is one. A partition's facts arrive in order."""
         cache = self._by_event.get(numbered.fact.event)
         if cache is not None:
             cache.publish(numbered)

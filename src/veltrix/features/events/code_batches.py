@@ -1,5 +1,4 @@
-"""Access code operations: lists the single-use codes of a batch for the organizer, and shows a buyer which
-ticket types and prices a code unlocks.
+"""Lists the single-use access codes of a batch, and shows a buyer what a code unlocks.
 
 The codes of a batch are not stored; they are derived from the event's key.
 """
@@ -144,8 +143,10 @@ class AccessCodeOperations:
         return CodeOut(prices, uses_left)
 
     def find_valid_code(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:
-        """The access code that a buyer entered. Raises `Problem` if it is unknown or not valid now, or if the
-        client's address has tried too many wrong codes."""
+        """Return the access code that a buyer entered.
+
+        Raises `Problem` if the code is unknown or not valid now, or if the client has tried too many codes.
+        """
         code = self._code_lookup.find(request, cached_event, text)
         now_ms = self._clock.now_ms()
         if code is None or (code.valid is not None and not code.valid.contains(now_ms)):

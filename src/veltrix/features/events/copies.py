@@ -20,7 +20,7 @@ from veltrix.foundation.schemas.event_parsing import parse_event_spec
 from veltrix.foundation.schemas.events import EventIn, event_out
 
 _TRANSIENT_HASHES: Final = KeyedHashes(bytes(32))
-"""Carries the texts of codes from a request through `EventSpec` and back. Its hashes are never stored."""
+"""Lets access code texts pass from a request through `EventSpec` and back. Its hashes are not stored."""
 _OMITTED_IF_UNSET: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
 """Fields that are omitted unless used, because a series stores the body and earlier releases reject
 unknown fields.
@@ -81,12 +81,16 @@ def spec_of_body(body: Mapping[str, Any], hashes: KeyedHashes = _TRANSIENT_HASHE
 def body_of_spec(
     spec: EventSpec, hashes: KeyedHashes = _TRANSIENT_HASHES, codes: Mapping[str, str] = MappingProxyType({})
 ) -> dict[str, Any]:
+    """Return the request body that creates an event with these settings."""
     event = Event(id="", organizer="", spec=spec, hash_key="", created_ms=0, changed_ms=0)
     return copy_request_body(msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes)), codes)
 
 
 def moved_copy(spec: EventSpec, starts_at: str, ends_at: str, zone: str = "") -> EventSpec:
-    """Return a copy's settings. A programme that would begin before the first day keeps its times."""
+    """Return the settings of a copy at a new time.
+
+    If the programme cannot be shifted, because it would begin before the first day, it keeps its times.
+    """
     try:
         return rescheduled(spec, starts_at, ends_at, now_ms=None, zone=zone)
     except ValueError:
@@ -97,7 +101,7 @@ def moved_copy(spec: EventSpec, starts_at: str, ends_at: str, zone: str = "") ->
 def moved_body(
     body: Mapping[str, Any], starts_at: str, ends_at: str | None = None, zone: str = ""
 ) -> dict[str, Any]:
-    """Return the request body at a new time. Raises like `rescheduled`."""
+    """Return the request body moved to a new time. Raises the same errors as `rescheduled`."""
     spec = spec_of_body(body)
     _, default_end = shifted_times(spec, time_between(spec.starts_local, starts_at), spec.time_zone)
     return body_of_spec(moved_copy(spec, starts_at, ends_at or default_end, zone))

@@ -1,4 +1,4 @@
-"""Publishes the proof, entry list and results of a draw, so that anybody can verify the ticket lottery.
+"""Publishes the proof, entry list and results of a draw, so that anybody can verify the result.
 
 See `docs/api/draw-protocol.md`. The responses are the same for everybody, so proxies may cache them. The list
 and the results are not stored as files. Each process rebuilds them from the database on first request, and
@@ -36,7 +36,7 @@ from veltrix.ports.system import Clock
 _log = get_logger("registration")
 
 DRAW_LISTS_CACHED_BYTES: Final = 64 * 1024 * 1024  # 100,000 entries take 14 MB with their compressed copies
-_DRAW_LIST_SHARED_S: Final = 24 * 3600  # how long proxies and browsers may cache an entry list
+_FILE_MAX_AGE_S: Final = 24 * 3600  # how long proxies and browsers may cache an entry list
 
 _FILE_HEADERS: Final = [(b"vary", b"Accept-Encoding"), (b"x-content-type-options", b"nosniff")]
 _RETRY_S: Final = 5
@@ -159,7 +159,7 @@ class DrawFileOperations:
         content = await self._content(file)
         if content is None:
             raise Problem("unavailable").retry_after(_RETRY_S)
-        return content.respond(request, b"public, max-age=%d, immutable" % _DRAW_LIST_SHARED_S)
+        return content.respond(request, b"public, max-age=%d, immutable" % _FILE_MAX_AGE_S)
 
     async def _public_view(self, request: HttpRequest) -> EventView:
         event_id = request.params["event"]
@@ -192,7 +192,7 @@ class DrawFileOperations:
     async def _read(self, file: _File) -> bytes:
         """Build a file from the ledger.
 
-        Lines are sorted in groups by first digit, to keep the loop responsive.
+        Lines are sorted in groups by their first digit, so that the event loop is never blocked for long.
         """
         groups: defaultdict[str, list[str]] = defaultdict(list)
         for number, line in enumerate(file.lines(await self._queries.listed_entries(file.event))):
@@ -207,5 +207,5 @@ class DrawFileOperations:
 
 
 def _cached_bytes(content: SharedContent) -> int:
-    """Estimate a file's size with its compressed copies. A file above the limit has the cache to itself."""
+    """Estimate a file's size with its compressed copies, capped so that even a huge file can be cached."""
     return min(2 * len(content.body) + 2_000, DRAW_LISTS_CACHED_BYTES)

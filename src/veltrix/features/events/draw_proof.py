@@ -1,4 +1,4 @@
-"""The published data with which anyone can verify a draw (a ticket lottery).
+"""The published data with which anyone can verify a draw.
 
 `docs/api/draw-protocol.md` defines the fields. `chain_hash`, `public_key`, `round` and `signature` refer to
 the public randomness beacon that decides the draw.

@@ -1,8 +1,7 @@
 """Finds reasons why a draw may have been unfair although its proof is valid.
 
-Shared by the pages and the verifier.
-
-A draw is a ticket lottery, decided by one round of a public randomness beacon that is read through a relay.
+The pages and the verifier both use this module. A draw is decided by one round of a public randomness beacon,
+which is read through a relay server.
 """
 
 from __future__ import annotations
@@ -38,8 +37,9 @@ def time_ms(time: str | None) -> int:
 
 
 def late_ms(proof: DrawProof) -> int:
-    """Return how long after the announced closing time the entry list and the beacon round were both
-    fixed, by the later of our clock and the relay's.
+    """Return how long after the announced closing time the entry list and the beacon round were fixed.
+
+    If this server's clock and the relay's differ, the later time counts.
     """
     relay_ms = protocol.round_time_ms(proof.latest_round) if proof.latest_round else 0
     return max(time_ms(proof.closed_at), time_ms(proof.round_fixed_at), relay_ms) - time_ms(proof.closes_at)

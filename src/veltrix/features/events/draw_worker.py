@@ -1,4 +1,4 @@
-"""The background worker that carries out draws (ticket lotteries).
+"""The background worker that carries out draws.
 
 It closes the entry list, picks and fetches a round of a public randomness beacon through the beacon's relay
 servers, and reveals the event's secret. The round and the secret together determine the result.
@@ -45,10 +45,14 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
-_DRAW_SCAN_S: Final = 600.0  # between scans of the ledger for pending draws, in case a fact was missed
-DRAW_POLL_S: Final = 10.0  # while a draw is pending, in case the clock jumps
-DRAW_CONTINUE_AFTER_MS: Final = 10_000  # then a revealed draw is resumed, as a restore may interrupt it
-DRAW_LOAD_CHECKS: Final = 60  # then a large draw closes although its partition has not announced it
+_DRAW_SCAN_S: Final = 600.0
+"""The time between scans of the ledger for pending draws, which find a draw whose fact was missed."""
+DRAW_POLL_S: Final = 10.0
+"""The longest sleep while a draw is pending, so that a jump of the clock is noticed."""
+DRAW_CONTINUE_AFTER_MS: Final = 10_000
+"""How long after its reveal an unfinished draw is resumed, in case a restore has interrupted it."""
+DRAW_LOAD_CHECKS: Final = 60
+"""How often to check whether a large draw's entries are loaded, before the draw is closed anyway."""
 
 
 @dataclass(slots=True)

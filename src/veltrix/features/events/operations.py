@@ -1,8 +1,7 @@
-"""The event API (/v1/events): create, list, read, change, open, close, cancel and delete events, and read
-free seats.
+"""The event API (/v1/events): create, list, read, change, open, close, cancel and delete events.
 
-Changes are validated here and submitted to the log as commands. The module also has the ownership check that
-other organizer operations start with.
+Changes are validated here and submitted to the log as commands. The module also serves the counts of free
+seats, and has the ownership check with which other organizer operations start.
 """
 
 from __future__ import annotations
@@ -150,7 +149,7 @@ _EXAMPLE_PATCH: Final = {"venue": "New Town Hall"}
 
 
 def _cursor_scope(organizer: str, query: Query) -> str:
-    """Name a list of events, so that its cursors are refused under other filters."""
+    """Return a name for the filtered list, so that its cursors are refused under other filters."""
     if not query.keys() & {"status", "order", "metadata", "series"}:
         return organizer
     metadata_hash = hashlib.sha256(query["metadata"].encode()).hexdigest() if query.get("metadata") else ""
@@ -159,8 +158,7 @@ def _cursor_scope(organizer: str, query: Query) -> str:
 
 
 def edited_occurrence(series: SeriesMembership, old_spec: EventSpec, new_spec: EventSpec) -> SeriesMembership:
-    """The series reference of an occurrence that was edited individually. It records the previous start if
-    the occurrence was rescheduled."""
+    """Return the series membership of an individually edited occurrence, with its old start if it moved."""
     is_rescheduled = old_spec.starts_local != new_spec.starts_local
     return SeriesMembership(
         series.id, moved_from=old_spec.starts_local if is_rescheduled else series.moved_from
@@ -370,8 +368,10 @@ class EventOperations:
         body: object,
         build_patch: Callable[[dict[str, Any]], dict[str, Any]],
     ) -> JsonResponse[EventOut]:
-        """Apply the merge patch that `build_patch` derives from the event's editable fields. `route` and
-        `body` identify a repeated request."""
+        """Apply the merge patch that `build_patch` derives from the event's editable fields.
+
+        `route` and `body` identify a repeated request.
+        """
         identity = self._submitter.request_identity(request, route)
         accepted_versions = request.if_match()
         content = fingerprint_content((route, *map(str, sorted(accepted_versions or ()))), body)
@@ -400,7 +400,10 @@ class EventOperations:
         *,
         versions_form: bool,
     ) -> ChangeEvent:
-        """The command for a merge patch, or a `Problem`. `versions_form` raises a changed form's version."""
+        """Return the command for a merge patch. Raises `Problem`.
+
+        With `versions_form`, the form's version is increased automatically if the form changes.
+        """
         event = view.event
         merged_body = convert_body(merge_patch(editable_fields(event), patch), EventIn)
         spec, faults = parse_event_spec(merged_body, cached_event.hashes, event.spec)
@@ -450,9 +453,10 @@ class EventOperations:
         )
 
     async def _unordered_types(self, view: EventView, spec: EventSpec) -> tuple[list[str], int | UnsetType]:
-        """Return the ticket types with new pools and no orders, and the fact before which that holds.
+        """Return the ticket types that may get new pools because they have no active orders.
 
-        The rules do not load all orders, so they check only that nothing has happened since.
+        The second value is the sequence number of the next fact at the time of this check. The rules do not
+        load all orders, so they use that number to verify that nothing has happened since.
         """
         limited = newly_limited_types(view.event, spec)
         if not limited or (head := await self._queries.head(view.partition)) is None:
@@ -619,8 +623,7 @@ class EventOperations:
 
 
 async def load_own_event(event_cache: EventCache, request: HttpRequest) -> CachedEvent:
-    """The up-to-date event named in the path. Raises `Problem` unknown_event if it belongs to another
-    organizer."""
+    """Return the current event named in the path. Raises `Problem` if it is another organizer's."""
     cached_event = await event_cache.latest(request.params["event"])
     if cached_event.event.organizer != request.organizer_key.organizer:
         raise Problem("unknown_event")

@@ -1,5 +1,8 @@
-"""Finds likely mistakes in an event that the business rules would accept: an end in the past, a local time
-that daylight saving skips, an unknown currency, payment at the door of an online event."""
+"""Finds likely mistakes in an event that the business rules would accept.
+
+Examples are an end in the past, a local time that daylight saving skips, an unknown currency, and payment at
+the door of an online event.
+"""
 
 from __future__ import annotations
 

@@ -16,7 +16,8 @@ NO_SERIES: Final = "none"
 async def visible_events(key: ApiKey, series_reader: SeriesReader, series: str = "") -> EventQuery:
     """Return a query for the events that the key may read.
 
-    `series` selects the occurrences of a series; `NO_SERIES` the events in no series that the key can see.
+    `series` is the id of a series whose occurrences to select. `NO_SERIES` selects the events that belong to
+    no series that the key can see.
     """
     if not has_scope(key, Scope.READ):
         return EventQuery(key.organizer, ids=())
@@ -27,7 +28,7 @@ async def visible_events(key: ApiKey, series_reader: SeriesReader, series: str =
     if series == NO_SERIES:
         memberships = (await series_reader.series_ids_by_event(key.organizer)).items()
         return replace(
-            query, excluded_ids={event for event, owner in memberships if key.can_access_event(owner)}
+            query, excluded_ids={event for event, series_id in memberships if key.can_access_event(series_id)}
         )
     events = await series_reader.events_of(key.organizer, series)
     return replace(query, ids=set(filter(key.can_access_event, events)))

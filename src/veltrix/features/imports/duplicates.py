@@ -50,12 +50,14 @@ class RowIdentity:
 @dataclass(slots=True)
 class _ExistingRegistration:
     command: str
-    """The id of the command that created the registration; empty if the other fields are current too."""
+    """The id of the command that created the registration; empty if this entry describes it as it is now."""
     name: str | None
     """The normalized name, or None if the person was erased."""
     ticket_types: tuple[str, ...]
     registration: Registration
-    """The current state. The other fields describe the registration as it was created."""
+    """The current state. If `command` is set, the other fields describe the registration as it
+    was created.
+    """
     order: str
     """The order number in another ticketing product, if the registration was imported from there."""
 
@@ -156,7 +158,7 @@ class DuplicateFinder:
         """The person's registrations, active ones first. Expired holds do not count."""
         queries = self._ports.queries
         event = self._cached_event.event.id
-        originals = [
+        versions = [
             (decision.command, change.fact.registration)
             async for decision, change in history_of(queries, event, person)
             if decision.kind == _REGISTER
@@ -168,24 +170,24 @@ class DuplicateFinder:
             Filter(event, None, person), after=-1, limit=limits.PAGE_MAX_ROWS
         )
         # An export shows an order as it is now, after returns, corrections and transfers.
-        originals += [("", order) for order in registrations if order.status in ACTIVE]
-        if not originals:
+        versions += [("", order) for order in registrations if order.status in ACTIVE]
+        if not versions:
             return []
-        contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for _, order in originals])
+        contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for _, order in versions])
         current_by_id = {registration.id: registration for registration in registrations}
         existing = [
             _ExistingRegistration(
                 command=command,
                 name=None if contact is None else name_key(contact.name),
-                ticket_types=tuple(sorted(ticket.ticket_type for ticket in original.tickets_and_donations())),
-                registration=current_by_id.get(original.id)
-                or await queries.registration(original.id)
-                or original,
+                ticket_types=tuple(sorted(ticket.ticket_type for ticket in version.tickets_and_donations())),
+                registration=current_by_id.get(version.id)
+                or await queries.registration(version.id)
+                or version,
                 order=contact.metadata.get(ORDER_KEY, "")
                 if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT
                 else "",
             )
-            for (command, original), contact in zip(originals, contacts, strict=True)
+            for (command, version), contact in zip(versions, contacts, strict=True)
         ]
         unexpired = [
             candidate

@@ -141,7 +141,7 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ImportParams(ImportBody, kw_only=True):
-    """What a job imports. `quiet`: without a mail to anybody."""
+    """The parameters of an import job. With `quiet`, the import sends no mail."""
 
     upload: str
     quiet: bool | UnsetType = UNSET

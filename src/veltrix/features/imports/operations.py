@@ -160,9 +160,11 @@ class ImportOperations:
         cached_event = await load_own_event(self._event_cache, request)
         identity = self._submitter.request_identity(request, IMPORT_ROUTE)
         organizer = cached_event.event.organizer
-        slots = settings.concurrent_imports_max
-        # Each running import takes a slot. If there are several, one is always left for other organizers.
-        if self._running.total() >= slots or (slots > 1 and self._running[organizer] >= slots - 1):
+        imports_max = settings.concurrent_imports_max
+        # If several imports may run at once, one place is always left for other organizers.
+        if self._running.total() >= imports_max or (
+            imports_max > 1 and self._running[organizer] >= imports_max - 1
+        ):
             self._meters.request_rejected("imports_busy")
             raise Problem("imports_busy").retry_after(5)
         self._running[organizer] += 1
@@ -179,7 +181,7 @@ class ImportOperations:
             release_slot()
             raise
         import_run = self._importer.prepare(ImportSpec(request, cached_event, identity, import_list, options))
-        # The rows are imported while the response is streamed, so the slot stays taken until it closes.
+        # The rows are imported while the response is streamed, so the import counts until that closes.
         return StreamingResponse(import_run.report, NDJSON.encode(), on_close=release_slot)
 
     async def _parse_file(

@@ -62,8 +62,8 @@ def with_chosen_slots(context: Context, body: Register) -> Register | StepResult
 
     Tickets from the box office, an import or a pass are assigned a slot if they request none.
     """
-    party = len(body.ticket_types) if not context.by_registrant or body.visit is not UNSET else 0
-    items = [(key, party) for key in body.ticket_types] + [
+    ticket_party_size = len(body.ticket_types) if not context.by_registrant or body.visit is not UNSET else 0
+    items = [(key, ticket_party_size) for key in body.ticket_types] + [
         (addon.ticket_type, 0) for addon in body.addons or ()
     ]
     requested_keys = iter(body.slots or ())

@@ -1,7 +1,7 @@
-"""Parses the cells of an imported spreadsheet as answers to form questions, tolerating the ways people write
-booleans, choices, countries, dates, numbers and phone numbers.
+"""Parses the cells of an imported spreadsheet as answers to form questions.
 
-A cell that cannot be parsed is returned as text, so that the usual validation reports it.
+The parsers tolerate the many ways in which people write booleans, choices, countries, dates, numbers and
+phone numbers. A cell that cannot be parsed is returned as text, so that the usual validation reports it.
 """
 
 from __future__ import annotations
@@ -68,8 +68,7 @@ class AmbiguousCell(Exception):
 
 
 class AnswerColumn:
-    """Parses the answers in one column. All its cells together decide the date order and the decimal
-    separator."""
+    """Parses the answers in one column, whose cells together decide date order and decimal separator."""
 
     def __init__(
         self,
@@ -136,8 +135,10 @@ class AnswerColumn:
         return text if text in self._question.choices else self._keys.get(comparison_key(text))
 
     def _parse_choices(self, text: str) -> list[str]:
-        """The choices in a cell. The longest match wins, so a choice whose label contains a separator is
-        found whole."""
+        """Return the keys of the choices in a cell.
+
+        The longest match wins, so a choice whose label contains a separator is found whole.
+        """
         # The parts alternate between labels and separators, so the search below steps by two.
         # The slice bounds the work, with room for two labels and two separators per choice.
         parts = _CHOICE_SEPARATOR.split(text)[: 4 * limits.CHOICES_MAX]
@@ -181,8 +182,10 @@ class AnswerColumn:
 
 
 def _parse_phone(text: str) -> str | None:
-    """The phone number in a cell without surrounding text, also if a spreadsheet wrote it in scientific
-    notation. Raises `AmbiguousCell` if that lost digits."""
+    """Return the phone number in a cell, without surrounding text.
+
+    A spreadsheet may have written it in scientific notation. Raises `AmbiguousCell` if that lost digits.
+    """
     if match := _SCIENTIFIC.fullmatch(text.strip()):
         first_digit = match[1]
         decimals = match[2] or ""
@@ -200,8 +203,7 @@ def extract_email(text: str) -> str:
 
 
 def unescape_cell(text: str) -> str:
-    """A cell without the apostrophe that Veltrix's CSV exports put before text that looks like a formula or
-    number."""
+    """Remove the apostrophe that Veltrix's CSV exports put before text resembling a formula or number."""
     is_escaped = len(text) > 1 and text[0] == "'" and (text[1] in "=+-@" or _NUMERIC.fullmatch(text[1:]))
     return text[1:] if is_escaped else text
 
@@ -219,8 +221,9 @@ def choices_with_aliases(question: ImportQuestion) -> Mapping[str, Iterable[str]
 
 
 def keys_by_text(labels_by_key: Mapping[str, Iterable[Any]]) -> dict[str, str]:
-    """A lookup from normalized label to key. A label that several keys share is left out, unless it is a key
-    itself."""
+    """Map each normalized label to its key. A label that several keys share is omitted, unless
+    it is a key.
+    """
     keys: dict[str, str] = {}
     ambiguous = set()
     for key, texts in labels_by_key.items():

@@ -106,9 +106,7 @@ class AttendanceReader:
         )
 
     def suggestion(self, status: str) -> ChosenStatus | None:
-        """Return the suggested mapping of a status value: "" to skip its rows, or None if the value is not
-        recognized.
-        """
+        """Return the suggested mapping of a status value: "" to skip its rows, or None if it is unknown."""
         meaning = self._statuses[status]
         if meaning is Meaning.BLANK and self._skips_blank_status:
             return ""
@@ -135,7 +133,7 @@ class AttendanceReader:
         attendance = Attendance()
         status = self._statuses[cells.get("status", "")]
         cancelled_field = self._cancellation_field(cells, status)
-        # The option `again` also imports people who cancelled.
+        # With `reregister_cancelled`, people who cancelled are imported too.
         if cancelled_field and not self._options.reregister_cancelled:
             attendance.skip_reason = _fault(cancelled_field, "not_attending", cells)
         else:
@@ -281,9 +279,7 @@ def _is_payment_date(text: str, meanings: Mapping[str, Meaning]) -> bool:
 
 
 def _may_be_part_payment(cells: Mapping[str, str], ticket_count: int, event_price: Decimal) -> bool:
-    """Return whether the amount paid is below the tickets' total at both the event's price and the file's
-    price.
-    """
+    """Whether the amount paid is below the tickets' total at both the event's and the file's price."""
     paid = _amount_paid(cells)
     price = amount_in(cells.get("price", ""))
     return paid is not None and paid < ticket_count * (min(price, event_price) if price else event_price)

@@ -116,9 +116,7 @@ def standard_field_of(heading: str) -> str | None:
 
 @dataclass(slots=True)
 class ColumnMapping:
-    """The columns of a file: the index (`fields`) and original heading of each field, and the unmapped
-    columns.
-    """
+    """The columns of a file: the index (`fields`) and heading of each field, and the unmapped columns."""
 
     fields: dict[str, int] = field(default_factory=dict)
     headings: dict[str, str] = field(default_factory=dict)
@@ -147,8 +145,7 @@ class HeadingMatcher:
         self._question_keys = {question.key.casefold(): question.key for question in questions}
 
     def field(self, heading: str) -> str | None:
-        """The field of a heading: a standard field, `answers.KEY` or `metadata.KEY`; None if it is
-        unknown."""
+        """Return a heading's field: a standard field, `answers.KEY` or `metadata.KEY`; None if unknown."""
         heading = heading.strip()
         for prefix in _FIELD_PREFIXES:
             if heading[: len(prefix)].casefold() == prefix and len(heading) > len(prefix):
@@ -232,8 +229,9 @@ class HeadingMatcher:
                 fields[index] = name
 
     def _drop_implausible(self, fields: list[str | None], columns: Sequence[list[str]]) -> None:
-        """Unmap columns whose cells contradict the heading: "Tickets" with counts, or a second "Mail"
-        without addresses.
+        """Unmap columns whose cells contradict their heading.
+
+        Examples are "Tickets" with counts instead of names, and a second "Mail" without addresses.
         """
         for index, (name, cells) in enumerate(zip(fields, columns, strict=True)):
             is_number = name == "categories" and all(
@@ -259,9 +257,7 @@ class HeadingMatcher:
     def _add_by_topic(
         self, fields: list[str | None], header_row: list[str], columns: Sequence[list[str]], row_count: int
     ) -> None:
-        """Assign unmapped columns by topic: counts of people become quantities, and attendance answers the
-        status.
-        """
+        """Assign unmapped columns by topic: headcounts become quantities, and attendance the status."""
         column_by_topic: dict[Topic, int] = {}
         for index, (text, cells) in enumerate(zip(header_row, columns, strict=True)):
             topic = topic_of(text) if fields[index] is None else None
@@ -302,10 +298,11 @@ class HeadingMatcher:
         optional: set[str],
         strict: bool,
     ) -> ColumnMapping:
-        """Map a header row to its `fields`. Raises `UnreadableFile` if columns are missing, repeated, or (if
-        `strict`) unknown.
+        """Map a header row to its `fields`.
 
-        `unnamed`: the letters of columns that have content but no heading.
+        `unnamed` lists the letters of the columns that have content but no heading, and `optional` the
+        required fields that may be missing. Raises `UnreadableFile` if columns are missing, repeated, or
+        (with `strict`) unknown.
         """
         if len(row) > limits.SPREADSHEET_COLUMNS_MAX:
             raise UnreadableFile(ReaderFault("", "many_columns", {"most": limits.SPREADSHEET_COLUMNS_MAX}))
@@ -341,8 +338,7 @@ def present_fields(fields: Iterable[str | None]) -> set[str | None]:
 
 
 def add_export_columns(columns: ColumnMapping, header_row: list[str]) -> None:
-    """If the file is a Veltrix export, also map the columns with a row's registration id, status and
-    contact."""
+    """If the file is a Veltrix export, also map its columns for registration id, status and contact."""
     if exported_columns.is_export(header_row):
         for index, cell in enumerate(header_row):
             if cell.strip() in exported_columns.ROW_IDENTITY_COLUMNS:
@@ -422,8 +418,9 @@ def guess_fields(
 
 
 def _without_account_columns(header_row: list[str], rows: list[list[str]]) -> list[str]:
-    """Blank the headings of the account name and address columns that form tools export even for anonymous
-    responses.
+    """Blank the headings of the empty account name and address columns of a form tool's export.
+
+    Form tools export these columns even for anonymous responses.
     """
     email_columns = [index for index, text in enumerate(header_row) if standard_field_of(text) == "email"]
     has_addresses = any("@" in cell for row in rows for cell in row)

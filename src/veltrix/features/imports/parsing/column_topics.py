@@ -113,9 +113,7 @@ def are_counts(cells: Sequence[str]) -> bool:
 
 
 def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -> bool:
-    """Return whether a cell of an unmapped column may affect attendance, party size or payment, and so
-    deserves a warning.
-    """
+    """Whether an unmapped cell deserves a warning, as it may affect attendance, party size or payment."""
     if meaning is Meaning.BLANK or cell == "0":
         return False
     if meaning in (Meaning.NO, Meaning.ENDED):  # ENDED: the person has cancelled or declined
@@ -126,8 +124,9 @@ def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -
 
 
 def _words(heading: str) -> set[str]:
-    """Return a heading's normalized words. "Number of" is dropped, so that "Number of guests" differs from
-    "Guest number".
+    """Return a heading's normalized words.
+
+    "Number of" is dropped, so that "Number of guests" differs from "Guest number".
     """
     # Separate the French "d'" and "l'" from the next word, as in "nombre d'enfants".
     heading = re.sub(r"\b([dl])['’]", r"\1 ", heading.replace("#", " number "), flags=re.IGNORECASE)

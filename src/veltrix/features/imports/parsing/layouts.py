@@ -20,7 +20,7 @@ import msgspec
 from veltrix.formats.formatting.name_matching import fold_name
 
 OWN_PRODUCT: Final = "Veltrix"
-"""The name of the layouts of the readable export."""
+"""The product name in the layouts that describe Veltrix's own readable export."""
 _CUE_SEARCH_MAX_CHARS: Final = 200
 _YES_OR_NO_PREFIX: Final = re.compile(
     r"(?P<yes>(?:yes|ja|oui) ?[,!.–-])|(?:no|nein|non) ?[,!.–]|(?:sorry|unfortunately|leider|désolée?)\b",
@@ -104,9 +104,7 @@ def status_meaning(text: str, meanings: Mapping[str, Meaning]) -> Meaning | None
 
 
 def has_cue(name: str, text: str) -> bool:
-    """Return whether the text matches one of the keyword patterns listed under `cues.<name>` in
-    `layouts.toml`.
-    """
+    """Whether the text matches one of the patterns under `cues.<name>` in `layouts.toml`."""
     words = re.findall(r"[^\W_]+", fold_name(text[:_CUE_SEARCH_MAX_CHARS].replace("+", " plus ")))
     return _cue_pattern(name).search(" ".join(words)) is not None
 

@@ -1,8 +1,8 @@
-"""The entry points of the process that parses an import's workbook or CSV file. It is a separate,
-resource-limited process, because the files are untrusted.
+"""The entry points of the process that parses an import's workbook or CSV file.
 
-It finds the header row, maps columns to fields and converts rows to registration request bodies. Input and
-output are the messages of `reader_protocol.py`. Entry points are also passed a `folder`, which is unused.
+The files are untrusted, so this is a separate process with limited resources. It finds the header row, maps
+columns to fields and converts rows to registration request bodies. Input and output are the messages of
+`reader_protocol.py`. The entry points are also passed a `folder`, which is unused.
 """
 
 from __future__ import annotations
@@ -111,9 +111,7 @@ def describe_column(heading: list[str], rows: list[list[str]], index: int, field
 def _unknown_tickets(
     tickets: TicketNames, rows: list[list[str]], fields: list[str | None], index: int
 ) -> list[str]:
-    """Return the column's values that match no ticket type, or [] if it is too varied to hold ticket
-    types.
-    """
+    """Return the column's values that match no ticket type, or [] if it has too many distinct values."""
     columns = {"categories": index} | (
         {"variation": fields.index("variation")} if "variation" in fields else {}
     )
@@ -191,8 +189,7 @@ def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: 
 
 
 def _default_date_order(report: FileReport) -> DayMonth | None:
-    """The date order that a file's origin suggests: countries that use semicolons in CSV write the day
-    first."""
+    """Return the date order that a file suggests: countries that use semicolons in CSV put the day first."""
     return DayMonth.DAY_FIRST if report.separator == ";" else None
 
 
@@ -258,9 +255,11 @@ def _convert_rows(
         index = columns.fields.get(name, len(row))
         return cell_at(row, index)
 
-    by_ticket = "registration" in columns.fields
+    has_row_per_ticket = "registration" in columns.fields
     valid_rows = dict[int, list[str]]()
-    id_field, status_field = ("registration", "registration_status") if by_ticket else ("id", "status")
+    id_field, status_field = (
+        ("registration", "registration_status") if has_row_per_ticket else ("id", "status")
+    )
 
     def new_result(number: int) -> ParsedRow:
         result = ParsedRow(
@@ -278,7 +277,7 @@ def _convert_rows(
     def is_erased(result: ParsedRow) -> bool:
         return bool(result.registration) and cell(valid_rows[result.row], "erased").casefold() == "true"
 
-    if by_ticket:
+    if has_row_per_ticket:
         for _, group in groupby(valid_rows, lambda number: cell(valid_rows[number], id_field)):
             numbers = list(group)
             if not is_erased(result := new_result(numbers[0])):
