@@ -70,8 +70,7 @@ class ImportSummary(msgspec.Struct):
 def explain_cells(
     faults: Iterable[FieldFault], language: str, headings: Mapping[str, str]
 ) -> list[CellFault]:
-    """Explain validation errors in the reader's language, each with its column heading. `headings` maps
-    fields to headings."""
+    """Explain validation errors in this language, each with its column's heading from `headings`."""
     faults = list(faults)
     return [
         CellFault(

@@ -69,7 +69,7 @@ _log = get_logger("registration")
 _RETRY_MAX_S: Final = 8.0
 _RETRY_S: Final = 0.5
 _BATCH_SIZE: Final = 100
-"""Rows that are validated without a pause for other requests."""
+"""The number of rows that are validated between two pauses for other requests."""
 # Searches for duplicates are started in groups of this size, one group ahead of the current row.
 _PREFETCH_ROWS: Final = 32
 # The length at which a preview truncates names, addresses and ticket types.
@@ -376,18 +376,18 @@ class ImportRun:
 
     def _replaced_seat_warnings(self, registration: Registration) -> list[FieldFault]:
         """A warning if tickets got other seats than their row names."""
-        tickets = [
+        assigned_seats = [
             ticket.seat
             for ticket in registration.tickets(with_ended=True)
             if ticket.wished_seat and ticket.seat
         ]
-        if not tickets:
+        if not assigned_seats:
             return []
         return [
             FieldFault(
                 "/spot",
                 "spot_replaced",
-                {"given": reserved_seats_label(tickets, self._http_request.language)},
+                {"given": reserved_seats_label(assigned_seats, self._http_request.language)},
             )
         ]
 
@@ -537,9 +537,8 @@ class ImportRun:
     async def _register_row(self, row: _ValidatedRow) -> RowReport:
         assert row.body is not None, "a row without a problem has a body"
         http_request, cached_event = self._http_request, self._cached_event
-        locale = (
-            cached_event.event.spec.title.default
-        )  # the request's language is the importer's, not the guests'
+        # The request's language is the organizer's, so the attendees get the event's default language.
+        locale = cached_event.event.spec.title.default
         envelope = await self._register_handler.build_envelope(
             self._request_of(row.source), cached_event, row.body, Source.IMPORT, locale,
             incomplete=self._options.allow_missing_answers, quiet=self._options.quiet,

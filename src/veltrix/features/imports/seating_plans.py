@@ -141,8 +141,8 @@ def _in_ascii(area: str) -> str:
 
 def _pool_keys(rows: list[FileRow]) -> dict[str, str]:
     """Map the name of each price area to a unique key for its capacity pool."""
-    names: dict[str, str] = {}
+    area_by_key: dict[str, str] = {}
     for area in dict.fromkeys(seat.area for row in rows for seat in row.seats):
         key = re.sub(r"[^a-z0-9]+", "-", _in_ascii(area))[:50].strip("-") or DEFAULT_POOL
-        names[f"{key}-{len(names) + 1}" if key in names else key] = area
-    return {area: key for key, area in names.items()}
+        area_by_key[f"{key}-{len(area_by_key) + 1}" if key in area_by_key else key] = area
+    return {area: key for key, area in area_by_key.items()}

@@ -23,7 +23,7 @@ from veltrix.formats.formatting.email_addresses import same_email
 from veltrix.foundation.spreadsheets.csv_reader import read_delimited
 from veltrix.foundation.spreadsheets.file_overview import UnreadableFile
 
-_PASTED_HEADINGS_MAX: Final = 10  # lines that are tested for beginning a table
+_PASTED_HEADINGS_MAX: Final = 10  # the most lines that are tested for being a table's heading
 
 # Maps Unicode variants of @, separators, spaces and line breaks to ASCII, and drops byte order marks.
 _TO_ASCII: Final = str.maketrans(

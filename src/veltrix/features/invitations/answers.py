@@ -180,7 +180,8 @@ class InvitationAnswers:
                 if (invitation := block.get(number)) is not None:
                     invitation.declined_ms = now_ms
 
-            # No fact reports this answer. The first request holds if the process dies before the second.
+            # No fact reports this answer, so request a review. The first request is a fallback, in case the
+            # process dies between the update and the second request.
             await self._store.request_review(
                 event.organizer, event.id, now_ms + limits.INVITATION_JOB_DELAY_MS
             )

@@ -1,5 +1,4 @@
-"""Verifies the invitation link sent with a new registration, and looks up how many companions an invitee may
-bring.
+"""Verifies the invitation link of a new registration, and looks up an invitee's companion allowance.
 
 `person` is the keyed hash of an e-mail address. Invitations are numbered per event and stored in blocks.
 """
@@ -39,8 +38,9 @@ class InvitationLinks:
         return Invited(invitation.number, invitation.companions, tuple(order.id for order in applications))
 
     async def allowance(self, event: Event, registration: Registration) -> Allowance | None:
-        """Return the companion allowance of a registration's invitation, or None if the invitation is gone
-        or the invitee no longer holds the registration.
+        """Return the companion allowance of a registration's invitation.
+
+        Return None if there is no invitation, or if the invitee no longer holds the registration.
         """
         if not (number := registration.invitation or registration.donor_invitation):
             return None

@@ -32,7 +32,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.system import Clock
 
-_INVITATION_PREVIEW_ROWS: Final = 20  # invitees shown besides the doubtful ones
+_INVITATION_PREVIEW_ROWS: Final = 20  # how many invitees are shown in addition to the doubtful ones
 
 _EXAMPLE: Final = {"addresses": "Ada Lovelace <ada@example.org>, grace@example.org", "companions": 1}
 _INVITE_PROBLEMS: Final = (

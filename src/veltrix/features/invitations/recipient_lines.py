@@ -126,9 +126,7 @@ def _continues_previous_cell(previous: str, cell: str) -> bool:
 
 
 def _parse_mailboxes(entry: str) -> Iterator[PastedPerson]:
-    """Yield each address with its name: the words before it, or after it if the entry starts with an
-    address.
-    """
+    """Yield each address with its name: the words before it, or after it if an address comes first."""
     tokens = _WORD.findall(_LABEL_END.sub(": ", entry))
     words = list[str]()
     is_single = sum("@" in token for token in tokens) == 1

@@ -1,9 +1,9 @@
-"""Reviews an event's invitations in the background: sends a webhook for each changed answer, and notifies
-invitees who have not answered when the event changes or is cancelled.
+"""Reviews an event's invitations in the background.
 
-Each event with invitations has a stored `Review`. It becomes due after any fact about the event, and when
-invitations are added or declined. Answers are derived with `answer_of`, as for the invitation counts, so
-webhooks and counts agree.
+A review sends a webhook for each changed answer. If the event has changed or was cancelled, it also notifies
+the invitees who have not answered. Each event with invitations has a stored `Review`, which becomes due after
+any fact about the event, and when invitations are added or declined. Answers are derived with `answer_of`, as
+for the invitation counts, so webhooks and counts agree.
 
 Changes between two reviews merge into one webhook. An organizer's first endpoint also receives the existing
 answers.

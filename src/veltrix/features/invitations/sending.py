@@ -251,10 +251,10 @@ class InvitationSender:
     async def _record(
         self, event: Event, mails: dict[int, int], suppressed: set[int], *, is_change: bool
     ) -> set[int]:
-        """Store the queued mails in their invitations, and return the numbers of invitations removed
-        meanwhile.
+        """Store the queued mails in their invitations.
 
-        `mails` maps each invitation's number to the number of its admin action.
+        `mails` maps each invitation's number to the number of its admin action. Return the numbers of the
+        invitations that were removed meanwhile.
         """
         now_ms = self._clock.now_ms()
         removed = set(mails)
@@ -341,8 +341,10 @@ def _is_over(window: Window | None, now_ms: int) -> bool:
 
 
 def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
-    """Format the answer deadline: the organizer's date if it is still ahead and before registration
-    closes, otherwise the closing time.
+    """Format the deadline for answers, or return "" if there is none.
+
+    The deadline is the organizer's date if that has not passed and is before registration closes. Otherwise
+    it is the closing time.
     """
     ends = [window.closes_ms or 0 for window in spec.windows]
     closes_ms = max(ends) if ends and all(ends) else None

@@ -221,9 +221,7 @@ def choices_with_aliases(question: ImportQuestion) -> Mapping[str, Iterable[str]
 
 
 def keys_by_text(labels_by_key: Mapping[str, Iterable[Any]]) -> dict[str, str]:
-    """Map each normalized label to its key. A label that several keys share is omitted, unless
-    it is a key.
-    """
+    """Map each normalized label to its key. A shared label is omitted, unless it is itself a key."""
     keys: dict[str, str] = {}
     ambiguous = set()
     for key, texts in labels_by_key.items():

@@ -58,10 +58,9 @@ class PlaceNames:
 
 
 def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
-    """Return the cells for ticket `index` of a row with `count` tickets and add-ons, by splitting cells that
-    list one value per ticket.
+    """Return the cells for item `index` of a row with `count` tickets and add-ons.
 
-    A single time slot applies to all tickets.
+    Cells that list one value per item are split. A single time slot applies to all items.
     """
     result = {"number": str(index + 1), **cells}
     for field in "spot", "slot", "addon_to", "price_minor":

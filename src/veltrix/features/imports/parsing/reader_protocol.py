@@ -1,5 +1,7 @@
-"""The messages between an import and the separate process that parses its file (`list_reader.py`), one JSON
-value per line."""
+"""The messages between an import and the separate process that parses its file (`list_reader.py`).
+
+Each message is one line of JSON.
+"""
 
 from __future__ import annotations
 
@@ -27,15 +29,14 @@ class Guess(StrEnum):
 
 
 class ImportQuestion(msgspec.Struct):
-    """A form question, with all labels that may name it or one of its choices. `is_per_ticket`: it is asked
-    for each ticket.
-    """
+    """A form question, with all labels that may name it or one of its choices."""
 
     key: str
     kind: str
     is_per_ticket: bool = msgspec.field(default=False, name="of_seats")
     labels: list[str] = []
     choices: dict[str, list[str]] = {}
+    """The labels of each choice, by the choice's key."""
 
 
 class ReadOptions(msgspec.Struct):
@@ -72,6 +73,7 @@ class ReadOptions(msgspec.Struct):
     open_prices: list[str] = []
     """The ticket types whose buyers choose the price."""
     statuses: dict[str, ChosenStatus] = {}
+    """The meaning that the organizer chose for each value of the status column; "" skips its rows."""
     guess: Guess = Guess.HEADINGS
     seats: list[str] = msgspec.field(default_factory=list, name="spots")
     """The seat keys of the seating plan."""
@@ -93,10 +95,12 @@ class ResultHeader(msgspec.Struct):
 class ParsedRow(msgspec.Struct):
     """A row as a registration request body.
 
-    `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_ticket_types`: texts that
-    match no ticket type. In a re-imported export, `registration` is the row's registration id, and `ended`
-    whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
-    `amount_paid`: what was paid elsewhere, in major units, if the list states it.
+    - `row` counts from the heading, and `sheet_row` from the top of the sheet.
+    - `unknown_ticket_types` lists the texts that match no ticket type.
+    - In a re-imported export, `registration` is the row's registration id, and `ended` says whether that
+      registration was cancelled, expired or refused.
+    - `left_out` is the reason why the row is skipped, if it is.
+    - `amount_paid` is what was paid elsewhere, in major currency units, if the list states it.
     """
 
     row: int

@@ -1,7 +1,7 @@
-"""Converts the rows of an imported spreadsheet to registration request bodies: parses names, e-mail
-addresses, ticket types and answers.
+"""Converts the rows of an imported spreadsheet to registration request bodies.
 
-Runs in the reader process (`list_reader.py`). An `Arrangement` says how an imported order is paid.
+This code parses names, e-mail addresses, ticket types and answers, and runs in the reader process
+(`list_reader.py`). An `Arrangement` says how an imported order is paid.
 """
 
 from __future__ import annotations
@@ -99,11 +99,11 @@ class _Person(NamedTuple):
 
 
 class RowConverter:
-    """Converts the rows of one file. It needs all `rows`, because a whole column decides how an ambiguous
-    cell is read.
+    """Converts the rows of one file.
 
-    Columns that are not mapped to a field are remembered for warnings. The exception is a second cancellation
-    column in a hand-made list, such as "Cancelled on" next to "Cancelled", which is read too.
+    The constructor needs all `rows`, because a whole column decides how an ambiguous cell is read. Columns
+    that are not mapped to a field are remembered for warnings. The exception is a second cancellation column
+    in a hand-made list, such as "Cancelled on" next to "Cancelled", which is read too.
     """
 
     def __init__(
@@ -208,9 +208,7 @@ class RowConverter:
         return groups
 
     def _warn_of_conflicting_rows(self, rows: list[ListRow]) -> None:
-        """Warn about people who have both an attending and a declining row, as after submitting a form
-        twice.
-        """
+        """Warn about people with both an attending and a declining row, as after two form submissions."""
 
         def identity(row: ListRow) -> tuple[str, ...]:
             return tuple(map(str.casefold, self._person(row.cells, prefix="")))
@@ -227,8 +225,9 @@ class RowConverter:
                 row.attendance.warnings.append(ReaderFault("/status", "also_declined", params))
 
     def convert_order(self, rows: Sequence[ListRow], result: ParsedRow) -> dict[str, Any]:
-        """Build the request body for one group from `group_orders`, and store its errors, warnings and
-        payment in `result`.
+        """Build the request body for one group from `group_orders`.
+
+        The group's errors, warnings and payment are stored in `result`.
         """
         attendees = [self._person(row.cells, prefix="") for row in rows]
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
@@ -335,8 +334,10 @@ class RowConverter:
         return self._attendance_reader.says_unpaid(cell) or is_noteworthy(column.topics, cell, meaning)
 
     def _last_names_first(self, rows: Sequence[list[str]]) -> bool:
-        """Whether names are written "Last, First", judged by the heading or by the rows with an e-mail
-        address (other rows may be totals)."""
+        """Whether names are written "Last, First", judged by the heading or by the rows.
+
+        Only rows with an e-mail address count, because the others may be totals.
+        """
         if _LAST_FIRST_HEADING.fullmatch(normalize_heading(self._columns.headings.get("name", ""))):
             return True
         row_cells = map(self._cells, rows)
@@ -404,8 +405,10 @@ class RowConverter:
         cells: Mapping[str, str],
         result: ParsedRow,
     ) -> None:
-        """Add a ticket, or attach an add-on to a compatible ticket that does not have it yet: preferably the
-        one that the list names, or else one of the same attendee."""
+        """Add a ticket, or attach an add-on to a compatible ticket that does not have it yet.
+
+        An add-on prefers the ticket that the list names, and then a ticket of the same attendee.
+        """
         place = self._places.find(type_key, cells, result.warnings)
         if type_key in self._addons:
             allowed_tickets = self._addons[type_key]
@@ -435,10 +438,11 @@ class RowConverter:
 
 
 def _order_bounds(layout: Layout, options: ReadOptions) -> tuple[int, tuple[str, ...]]:
-    """Return the most tickets of one order, and the fields that tell its buyer from others.
+    """Return the most tickets of one order, and the fields that distinguish its buyer from others.
 
-    Veltrix's own orders are not split, which could cut a group in two. Their times serve as order numbers,
-    and imported orders may share both a time and an address.
+    Orders in Veltrix's own export are not split, because that could cut a group ticket in two. That export
+    uses an order's time as its number. Imported orders may share both the time and the address, so the
+    buyer's name is compared too.
     """
     if layout.name == OWN_PRODUCT:
         return limits.TICKETS_PER_REGISTRATION_MAX, ("buyer_email", "buyer_name")

@@ -1,7 +1,6 @@
-"""Sorts the seats of an imported seating plan into their physical order, by coordinates if the file has them
-and otherwise by number.
+"""Sorts the seats of an imported seating plan into their physical order, and detects aisles and tables.
 
-Also detects aisles and tables.
+Seats are sorted by their coordinates if the file has them, and otherwise by number.
 """
 
 from __future__ import annotations

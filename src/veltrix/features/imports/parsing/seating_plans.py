@@ -1,5 +1,7 @@
-"""Reads the rows of a hall from a spreadsheet or from pretix's seating plan JSON, in the separate process
-that parses untrusted files."""
+"""Reads the rows of a hall from a spreadsheet or from pretix's seating plan JSON.
+
+This code runs in the separate process that parses untrusted files.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ from veltrix.foundation.spreadsheets.csv_reader import decode
 from veltrix.foundation.spreadsheets.file_overview import FileReport, ReaderFault, SeenColumn, UnreadableFile
 from veltrix.foundation.spreadsheets.workbook_reader import is_workbook
 
-_PLAN_UNUSED_CELLS_LISTED: Final = 500  # of an imported seating plan
+_LISTED_UNUSED_CELLS_MAX: Final = 500
 
 
 class FilePlan(msgspec.Struct):
@@ -88,7 +90,7 @@ def _read_sheet(raw: bytes, options: ReadOptions, plan: FilePlan) -> None:
         plan.rows = sheet.read(options.columns)
     finally:
         plan.columns, plan.unused_sheets = sheet.columns, file.other_sheets
-    plan.unused_cells = dict(islice(sheet.unused.items(), _PLAN_UNUSED_CELLS_LISTED))
+    plan.unused_cells = dict(islice(sheet.unused.items(), _LISTED_UNUSED_CELLS_MAX))
 
 
 def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:
