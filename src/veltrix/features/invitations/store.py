@@ -22,7 +22,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.paging import rows_of
 from veltrix.ports.system import Entropy
 
-_BLOCK_SIZE: Final = 250  # never changes: the number of an invitation names its stored block
+_BLOCK_SIZE: Final = 250  # must never change, because an invitation's number identifies its block
 
 KIND: Final = "invitations"
 _BLOCKS_PER_READ: Final = 4  # a few milliseconds of work

@@ -163,9 +163,7 @@ class AccountingExport:
 
 
 async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
-    """Build the render input of each document that still has its texts, letting other tasks run in
-    between.
-    """
+    """Build the render input of each document that still has its texts, yielding to other tasks."""
     render_inputs = []
     for document in documents:
         if document.texts is not None:

@@ -48,9 +48,7 @@ from veltrix.ports.registration import Ports
 
 
 class UnaccountedLine(NamedTuple):
-    """An online payment or refund that belongs to no registration, with the day on which it was
-    discovered.
-    """
+    """An online payment or refund that belongs to no registration, with the day of its discovery."""
 
     day: str
     entry: BookEntry

@@ -1,8 +1,9 @@
 """Loads the documents and journal rows on which a month's accounting export depends.
 
-An event matters if it has a row or a document in the month, or something open at its end. Reading further
-events changes no figure. An order can span several events, so it is followed into the others, whose unrelated
-orders are left out. Otherwise, overlapping bookings would lead through the whole past of a series.
+An event is relevant if it has a journal row or a document in the month, or an open amount at the month's end.
+Other events would change no figure, with one exception: an order can span several events. Such an order is
+followed into the other events, but their unrelated orders are left out. Otherwise overlapping bookings would
+load the whole past of a series.
 """
 
 from __future__ import annotations
@@ -29,15 +30,15 @@ from veltrix.ports.order_rows import Label
 from veltrix.ports.paging import load_events
 from veltrix.ports.registration import Ports
 
-_LISTED_ALTHOUGH_PAID: Final = ("labels/LARGE_INVOICE", "money/withdrawn")
-"""The figures of orders that may lack the buyer's address, or be in a dispute."""
+_FIGURES_LISTED_EVEN_IF_PAID: Final = ("labels/LARGE_INVOICE", "money/withdrawn")
+"""The order row figures that mark a large invoice, which may lack its address, or a dispute."""
 
 
 class Sources(NamedTuple):
     events: dict[str, Event]
     documents: list[ReportDocument]
     rows_by_fact: Iterator[list[JournalRow]]
-    """In the journal's order."""
+    """The journal rows of each fact, in the journal's order."""
 
 
 class _Relations:
@@ -72,31 +73,35 @@ class SourceLoader:
         position: Mapping[int, int],
         give_way: Throttle,
     ) -> Sources:
-        """`position` is the last fact of each partition that the journal has caught up with."""
+        """Load the events, documents and journal rows that the month's export needs.
+
+        `position` holds, for each partition, the last fact that the journal has caught up with.
+        """
         await self._orders.writer.catch_up()
-        unread = relevant = await self._relevant_events(organizer, month, closed, position)
+        unread_events = relevant_events = await self._relevant_events(organizer, month, closed, position)
         relations = _Relations()
         events: dict[str, Event] = {}
         rows: dict[str, list[JournalRow]] = {}
         documents: list[ReportDocument] = []
         unfollowed_orders = set[str]()
-        while unread:
-            events |= await load_events(self._ports.queries, unread)
-            for event in sorted(unread):
+        while unread_events:
+            events |= await load_events(self._ports.queries, unread_events)
+            for event in sorted(unread_events):
                 rows[event] = []
                 async for row in scan_rows(self._journal, RowFilter(organizer, events=frozenset({event}))):
                     if len(rows[event]) % limits.JOURNAL_PAGE_ROWS == 0:
                         await give_way()
                     rows[event].append(row)
                     unfollowed_orders |= row.orders
-                    relations.link({row.registration, *row.orders}, is_needed=event in relevant)
+                    relations.link({row.registration, *row.orders}, is_needed=event in relevant_events)
                 async for document in self._documents(events.get(event), give_way):
                     documents.append(document)
                     unfollowed_orders.add(document.order)
                     relations.link(
-                        {document.registration, document.order, document.key}, is_needed=event in relevant
+                        {document.registration, document.order, document.key},
+                        is_needed=event in relevant_events,
                     )
-            unread = (
+            unread_events = (
                 await self._events_of(organizer, unfollowed_orders & relations.needed, give_way) - rows.keys()
             )
             unfollowed_orders = unfollowed_orders.difference(relations.needed)
@@ -105,39 +110,42 @@ class SourceLoader:
         return Sources(
             events,
             [document for document in documents if document.registration in relations.needed],
-            (list(of_fact) for _, of_fact in groupby(needed_rows, attrgetter("partition", "seq"))),
+            (list(fact_rows) for _, fact_rows in groupby(needed_rows, attrgetter("partition", "seq"))),
         )
 
     async def _relevant_events(
         self, organizer: str, month: str, closed: ClosedMonths, position: Mapping[int, int]
     ) -> set[str]:
-        """Return the events that may have had something open before the month, or have changed since.
+        """Return the events that may have had an open amount before the month, or have changed since.
 
-        What is open is read first, so that an event that is settled meanwhile is found by its new rows.
+        Open amounts are read first, so that an event that is settled meanwhile is found by its new rows.
         """
         events = {event for event, _ in await self._journal.totals(MonthFilter(organizer)) if event}
-        if earlier := [
+        if earlier_closed_months := [
             name for name, closing in closed.closings.items() if name < month and closing.is_itemized
         ]:
-            events.update(closed.closings[max(earlier)].titles)
-            since = next_month(max(earlier))
+            events.update(closed.closings[max(earlier_closed_months)].titles)
+            first_month = next_month(max(earlier_closed_months))
         else:
-            events.update(await self._order_rows.events_with(organizer, _LISTED_ALTHOUGH_PAID))
-            since = month
-        events |= await self._journal.events_since(organizer, since)
-        # What has missed a closing counts in a later month than that of its date.
-        late_ms = await self._first_late_fact_ms(closed, since, position)
+            events.update(await self._order_rows.events_with(organizer, _FIGURES_LISTED_EVEN_IF_PAID))
+            first_month = month
+        events |= await self._journal.events_since(organizer, first_month)
+        # A row that was recorded after its month was closed counts in a later month than that of its date.
+        late_ms = await self._first_late_fact_ms(closed, first_month, position)
         late_rows = scan_rows(
             self._journal,
-            RowFilter(organizer, last_day=since),
+            RowFilter(organizer, last_day=first_month),
             RowPosition(late_ms, partition=0, seq=0, index=0),
         )
         events |= {row.event async for row in late_rows}
         late_day = local_day(late_ms - limits.DAY_MS, "UTC").isoformat()  # one day allows for time zones
-        return events | await self._order_rows.events_invoiced_since(organizer, min(since, late_day))
+        return events | await self._order_rows.events_invoiced_since(organizer, min(first_month, late_day))
 
     async def _first_late_fact_ms(self, closed: ClosedMonths, month: str, position: Mapping[int, int]) -> int:
-        """Return when the first fact followed `position`, or the closing of the previous month or later."""
+        """Return the time of the earliest fact that the journal or a recent closing has not covered.
+
+        Closings count from the month before `month` on. If there is no such fact, return the current time.
+        """
         closings = [closing for closing in closed.closings.values() if next_month(closing.month) >= month]
         times_ms = [self._ports.clock.now_ms()]
         for partition, last_seq in position.items():
@@ -146,6 +154,7 @@ class SourceLoader:
         return min(times_ms)
 
     async def _events_of(self, organizer: str, orders: Iterable[str], give_way: Throttle) -> set[str]:
+        """Return the events that have journal rows or invoices for these orders."""
         events, ids = set[str](), sorted(orders)
         for start in range(0, len(ids), limits.ORDER_ROWS_PAGE):
             page = ids[start : start + limits.ORDER_ROWS_PAGE]

@@ -57,7 +57,7 @@ Later estimates use the median of recent batches, which a pause of this process 
 """
 _TIMED_BATCHES: Final = 3
 INVOICES_MAILED_S: Final = 120.0  # how long a mail waits for invoice PDFs before it links to them instead
-_INVOICES_MAILED_KEPT: Final = 500  # PDFs cached for pending mails, about 50 KB each
+_CACHED_MAILS_MAX: Final = 500  # mails whose PDFs are cached; a PDF has about 50 KB
 
 
 @dataclass(slots=True)
@@ -89,7 +89,7 @@ class InvoiceAttachments:
         self._brandings = brandings
         self._isolation = isolation
         self._waiting: OrderedDict[str, _RenderRequest] = OrderedDict()
-        self._rendered: LRUCache[str, list[Attachment]] = LRUCache(_INVOICES_MAILED_KEPT)
+        self._rendered: LRUCache[str, list[Attachment]] = LRUCache(_CACHED_MAILS_MAX)
         self._task: asyncio.Task[None] | None = None
         self._per_mail_s = deque([_PER_MAIL_S] * _TIMED_BATCHES, maxlen=_TIMED_BATCHES)
 

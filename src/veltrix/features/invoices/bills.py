@@ -84,6 +84,7 @@ class Bill:
         self.has_pending_request = order_awaiting_invoice(self.registration) == order
         """Whether an invoice was requested at checkout (`invoice_wish`) and is not issued yet."""
         self.is_withheld = bool(self.registration.invoice_wish and self.registration.invoice_wish.withheld)
+        """Whether the requested invoice is held back until the buyer asks again (`InvoiceWish.withheld`)."""
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
         """The numbers of the tickets whose lines the old rules moved to another registration."""
         # The language affects only the lines' titles, so any language serves for comparing amounts.
@@ -125,7 +126,7 @@ class Bill:
         return without_tickets(lines, self._split_off_tickets)
 
     def settled_invoices(self) -> list[Invoice]:
-        """Return the correct, open invoices that asked for money, and have been paid since."""
+        """Return the open invoices that were issued unpaid, have been paid since, and are not outdated."""
         return [
             invoice
             for invoice in self.open_invoices

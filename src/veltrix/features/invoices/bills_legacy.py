@@ -105,9 +105,7 @@ def corrected_tickets(parts: OrderParts) -> set[int]:
 
 
 def charges_to_repeat(invoice: Invoice | None, parts: OrderParts) -> InvoiceCharges:
-    """Return the open invoice's uncorrected lines of transferred tickets, which a reissued invoice
-    repeats.
-    """
+    """Return the open invoice's uncorrected lines of transferred tickets, which a reissue repeats."""
     lines = () if invoice is None else invoice.lines
     invoiced = {number for line in lines for number in line.ticket_numbers}
     uncorrected = invoiced.intersection(split_off_tickets(parts)) - corrected_tickets(parts)

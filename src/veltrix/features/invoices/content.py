@@ -50,8 +50,7 @@ The receipt is issued once everything is paid, so its date of issue stands for t
 
 
 class Profile(StrEnum):
-    """National rules that an electronic invoice follows beyond EN 16931; see
-    `features/invoices/profiles.py`."""
+    """National rules that an electronic invoice follows beyond EN 16931; see `profiles.py`."""
 
     XRECHNUNG = "xrechnung"
     FRANCE = "france"
