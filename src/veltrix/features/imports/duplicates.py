@@ -55,9 +55,7 @@ class _ExistingRegistration:
     """The normalized name, or None if the person was erased."""
     ticket_types: tuple[str, ...]
     registration: Registration
-    """The current state. If `command` is set, the other fields describe the registration as it
-    was created.
-    """
+    """The current state. With a `command`, the other fields describe the registration as created."""
     order: str
     """The order number in another ticketing product, if the registration was imported from there."""
 

@@ -449,8 +449,9 @@ class InvoiceService:
         )
 
     async def buyer_may_request(self, access: RegistrationAccess, bill: Bill) -> bool:
-        """Whether the buyer may request an invoice: something is charged, the deadline has not passed, and
-        the order is not in test mode.
+        """Whether the buyer may request an invoice.
+
+        Something must be charged, the deadline must not have passed, and the order must not be in test mode.
         """
         if not bill.total_minor or _buyer_holder_version(bill) is None or self.is_too_late(bill):
             return False
@@ -489,23 +490,24 @@ def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language:
 def _repeats_open_invoice(
     bill: Bill, previous_texts: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool
 ) -> bool:
-    """Whether a new invoice would repeat the open one.
+    """Whether a new invoice would only repeat the open one.
 
-    Only the organizer corrects seller and tax rates, and names or titles once the buyer has had too many
-    invoices.
+    A changed seller or tax rate counts as a difference only for the organizer. Changed names and titles also
+    count for the buyer, until the buyer has had the maximum number of invoices.
     """
     if previous_texts.buyer != texts.buyer or not bill.has_current_service_dates() or bill.is_outdated():
         return False
     may_correct_texts = by_organizer or len(bill.documents) < limits.INVOICES_BY_BUYER_MAX
-    # An invoice from the checkout names the attendees of several dates only at the first.
-    printed, tickets = (
+    # An invoice requested at checkout for several dates stores the attendees' names only for the first date,
+    # so a name also counts as printed if it appears under another ticket number.
+    printed_names, invoiced_numbers = (
         previous_texts.names,
         {number for line in bill.invoiced_lines for number in line.ticket_numbers},
     )
     has_current_names = all(
-        name == printed[number] if number in printed else name in printed.values()
+        name == printed_names[number] if number in printed_names else name in printed_names.values()
         for number, name in texts.names.items()
-        if number in tickets
+        if number in invoiced_numbers
     )
     if may_correct_texts and not (has_current_names and bill.has_current_titles()):
         return False

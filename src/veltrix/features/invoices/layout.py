@@ -307,9 +307,7 @@ class _InvoiceLayout:
         return f"{name}_part" if self._invoice.partly else name
 
     def _banner(self) -> str:
-        """Return the notice that marks a test-mode sample, or that tells the reader not to pay a credit
-        note.
-        """
+        """Return the notice that marks a test-mode sample, or that says not to pay a credit note."""
         if self._invoice.is_test_mode:
             return str(self._words["test_mode_note"])
         if not self._invoice.cancels:

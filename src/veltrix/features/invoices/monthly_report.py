@@ -116,7 +116,7 @@ class _InvoicedOrder:
         return [document for document in self.documents if not document.invoice.cancels]
 
     def invoices_for(self, tickets: Collection[tuple[str, int]]) -> list[ReportDocument]:
-        """Return the invoices. Of separate ones, return those with any of these tickets, if there are any."""
+        """Return the order's invoices. If they are separate, prefer those that list any of these tickets."""
         invoices = self.invoices()
         if not any(document.invoice.separate for document in invoices):
             return invoices
@@ -135,7 +135,10 @@ class _InvoicedOrder:
         return max(0, min(invoiced_minor, self.charged_minor) - self.paid_minor)
 
     def open_by_invoice(self, order_id: str) -> list[tuple[ReportDocument, int]]:
-        """Return the invoices to list with their unpaid amounts. Of separate ones, the newest are unpaid."""
+        """Return the invoices to list, each with its unpaid amount.
+
+        If the order has separate invoices, the unpaid amount is attributed to the newest ones first.
+        """
         valid, open_minor = self.valid_invoices(), self.open_minor()
         own = [document for document in valid if document.order == order_id]
         if not any(document.invoice.separate for document in own):
@@ -175,9 +178,7 @@ class MonthlyReport:
         self._open_amounts: dict[tuple[str, str], OpenAmount] = {}
         """The open amounts by registration id and order id."""
         self._money_held = Counter[tuple[str, str, str]]()
-        """The money that registrations hold, by the ids of the payment, the registration and the payer's
-        order.
-        """
+        """The money that registrations hold, by payment id, registration id and the payer's order id."""
         self._pending_chargebacks = Counter[str]()
         """The charged-back amounts that are not yet deducted from (offset against) an order, by payment."""
         self._closed_months = closed
@@ -380,8 +381,10 @@ class MonthlyReport:
         return sums
 
     def open_invoices(self, language: str) -> list[tuple[ReportDocument, OpenInvoice]]:
-        """The invoices of this and earlier months that were unpaid at its end, or that lack the buyer's
-        address; the longest overdue first."""
+        """Return the invoices that were unpaid at the month's end or lack the buyer's address.
+
+        Invoices of earlier months are included. The longest overdue comes first.
+        """
         listed = []
         amounts = (order.open_by_invoice(order_id) for order_id, order in self._orders.items())
         for document, open_minor in chain.from_iterable(amounts):

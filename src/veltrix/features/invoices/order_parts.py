@@ -107,9 +107,7 @@ class OrderFinder:
         )
 
     async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
-        """Return the registrations of the original purchase, with None for each that is still to be
-        created.
-        """
+        """Return the registrations of the original purchase, with None for each that does not exist yet."""
         root = registration
         for _ in range(limits.ORDER_REGISTRATIONS_MAX):
             parent_id = "" if root.account is UNSET else root.account.origin

@@ -1,7 +1,8 @@
-"""Background work that repairs the events which release 1.1.0 has postponed.
+"""Background work that repairs the events that were postponed under release 1.1.0.
 
-That release forgot a postponement at the cancellation. It also destroyed the addresses of requested invoices
-six months after the abandoned date. Such an invoice must wait until its address is entered again.
+That release dropped the postponement when such an event was cancelled. It also destroyed the addresses of
+requested invoices six months after the abandoned date. Such an invoice must wait until its address is entered
+again.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class PostponementRepair:
                     await self._repair_event(event_id, postponed_ms, pause)
 
     async def _postponements(self, partition: int, pause: Throttle) -> dict[str, int | None]:
-        """Return the events that were ever postponed, each with the time unless it has got a new date."""
+        """Map each event that was ever postponed to when that happened, or to None if it has a new date."""
         events: dict[str, int | None] = {}
         async for page in fact_pages(self._ports.queries, partition):
             for event in filter(None, (numbered.fact.event_after for numbered in page)):

@@ -28,7 +28,7 @@ from veltrix.foundation.records.invoice_keys import InvoiceKeyRecord, invoice_ke
 from veltrix.foundation.records.store import Record
 from veltrix.ports.registration import Ports
 
-_POSTPONED_REVIEW_MS: Final = 30 * 86_400_000  # how often retention looks for a new date or a cancellation
+_POSTPONED_REVIEW_MS: Final = 30 * 86_400_000  # how often a postponed event is checked for a new date
 
 
 class InvoiceKeyRetention:
@@ -79,7 +79,7 @@ class InvoiceKeyRetention:
         )
 
     def _request_due_ms(self, event: Event) -> int:
-        """Return when a request's key expires or, while that is unknown, when to look again."""
+        """Return when the key of a requested invoice expires, or when to check a postponed event again."""
         if event.spec.postponed_ms:
             return self._ports.clock.now_ms() + _POSTPONED_REVIEW_MS
         return invoice_request_deadline_ms(event.spec)

@@ -1,7 +1,7 @@
-"""Runs a repair of what release 1.1.0 has stored, once all partitions have left the rules of that release.
+"""Runs a repair of data that release 1.1.0 stored, once no partition uses that release's rules any more.
 
-None of its processes writes any more by then. An interrupted repair begins again, so it must do only what is
-still missing.
+By then, no process of that release can write. An interrupted repair starts again from the beginning, so it
+must do only what is still missing.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class _LeaseLost(Exception):
 
 
 class UpdateRepair:
-    """Calls `repair` with a function that it must await between its steps."""
+    """Runs `repair` in the background, and passes it a function that it must await between its steps."""
 
     def __init__(
         self,
@@ -46,7 +46,7 @@ class UpdateRepair:
         self.work = DueWork(kind, requests, self._step, retries)
 
     async def schedule(self, rules_version: int) -> None:
-        """Request the repair, after a partition with a past has adopted this rules version."""
+        """Request the repair when a partition that already holds data has adopted this rules version."""
         if rules_version >= Since.STORED_VAT:
             now_ms = self._clock.now_ms()
             await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
@@ -67,6 +67,6 @@ class UpdateRepair:
         await self._queries.sync_reads()  # a former database primary may lack the newest facts
         versions = {head.rules_version for head in await self._queries.heads()}
         with suppress(_LeaseLost):
-            if Fix.VAT_CORRECTIONS.since not in versions:  # such a partition requests the repair again
+            if Fix.VAT_CORRECTIONS.since not in versions:  # a lagging partition requests the repair later
                 await self._repair(pause)
             await self._requests.change(record, record.value, due_ms=_NEVER)

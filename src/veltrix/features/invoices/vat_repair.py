@@ -1,4 +1,4 @@
-"""Background work that repairs the VAT which release 1.1.0 has lost (`domain/money/lost_vat.py`).
+"""Background work that repairs the VAT that release 1.1.0 lost (`domain/money/lost_vat.py`).
 
 The repair restores each affected event's history, corrects the charges, and lists the wrong invoices.
 """
@@ -38,15 +38,15 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
-VAT_REPAIR_SHOWN_MS: Final = 45 * 86_400_000  # a task reports repaired VAT until that month is probably filed
+VAT_REPAIR_SHOWN_MS: Final = 45 * 86_400_000  # long enough for that month's VAT return to be filed
 
 
 class RepairedVat(msgspec.Struct):
-    """By how much the repair has changed an event's VAT."""
+    """The amounts by which the repair changed an event's VAT."""
 
     report_minor: int
     books_minor: int
-    """The change in sales without an invoice. The others change only with a new invoice."""
+    """The change for sales without an invoice. Invoiced sales change only with a new invoice."""
     currency: str
 
 
@@ -88,7 +88,7 @@ class VatRepair:
         _log.info("vat_repaired")
 
     async def _new_facts(self, seqs: dict[int, int], pause: Throttle) -> AsyncIterator[NumberedFact]:
-        """Yield the facts after these sequence numbers, which are by partition, and advance the numbers."""
+        """Yield each partition's facts after its sequence number in `seqs`, and advance `seqs`."""
         await self._queries.sync_reads()
         for partition in sorted(seqs):
             async for page in fact_pages(self._queries, partition, seqs[partition]):
@@ -98,7 +98,7 @@ class VatRepair:
                 await pause()
 
     async def _repair_events(self, survey: VatSurvey, pause: Throttle) -> None:
-        """Read the facts and repair the events. Sales go on, so repeat that until nothing is left to do."""
+        """Read the facts and repair the events. Sales continue meanwhile, so repeat until nothing is left."""
         events: dict[str, VatReconstruction] = {}
         seqs = dict.fromkeys(map(partition_of, survey.affected_events), 0)
         while True:
@@ -110,7 +110,7 @@ class VatRepair:
                 elif fact.event in survey.affected_events and fact.event_after:
                     events[fact.event] = VatReconstruction(fact.event_after, survey)
             if any(survey.departures[order] != rates for order, rates in departures.items()):
-                # Begin again, because those tickets' arrival may have been read before their departure.
+                # Start again, because a moved ticket's arrival may have been read before its departure.
                 events, seqs = {}, dict.fromkeys(seqs, 0)
             elif all([await self._advance(event, pause) for event in events.values()]):
                 return
@@ -146,7 +146,7 @@ class VatRepair:
         return all(results)
 
     async def _record_result(self, reconstruction: VatReconstruction, pause: Throttle) -> None:
-        """Store the amounts for the organizer's task, while the wrong ones can still be read."""
+        """Store the amounts for the organizer's task, before the repair overwrites the wrong figures."""
         event, now_ms = reconstruction.event, self._clock.now_ms()
         view = await self._queries.event(event.id)
         report_minor = reconstruction.report_difference_minor(view.event) if view else 0

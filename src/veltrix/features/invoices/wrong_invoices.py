@@ -1,6 +1,6 @@
 """The invoices in which the VAT repair (`vat_repair.py`) has found wrong rates.
 
-Replacing an invoice sends a mail, so the organizer decides that in a task.
+Replacing an invoice mails the buyer, so a task lets the organizer decide whether to do so.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 
-_WRONG_INVOICES_CHECKED: Final = 25  # in each listing of tasks, in case they were replaced one by one
+_WRONG_INVOICES_CHECKED: Final = 25  # rechecked whenever tasks are listed, to notice replaced ones
 
 
 class WrongInvoice(msgspec.Struct):
@@ -33,7 +33,7 @@ class WrongInvoice(msgspec.Struct):
     registration: str
     """The id of the registration that stores the invoice."""
     difference_minor: int
-    """The right VAT less the invoiced VAT."""
+    """The correct VAT minus the invoiced VAT."""
     currency: str
 
 
@@ -56,7 +56,7 @@ class WrongInvoices:
                 )
 
     async def by_event(self, organizer: str) -> dict[str, list[WrongInvoice]]:
-        """Return the wrong invoices by event id. The first few are left out if they were replaced since."""
+        """Return the wrong invoices by event id. The first few are rechecked, and dropped if corrected."""
         invoices = defaultdict(list)
         for position, record in enumerate(await self._records.load_all(organizer)):
             if position >= _WRONG_INVOICES_CHECKED or await self._is_still_wrong(record.value):

@@ -52,13 +52,15 @@ class BalanceCheck:
     def rows_stored(self, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]) -> None:
         """Queue a check for each registration that has new rows. The check covers its earlier rows too."""
         registrations = {numbered.seq: numbered.fact.registration for numbered in facts}
-        newest = self._pending_checks
+        pending_checks = self._pending_checks
         for row in rows:
             if (registration := registrations[row.seq]) is not None:
-                orders = newest[registration.id].orders if registration.id in newest else set()
-                newest[registration.id] = _PendingCheck(row, registration, orders | {row.row.order})
-        while len(newest) > JOURNAL_UNCHECKED_MAX:
-            newest.popitem(last=False)
+                orders = (
+                    pending_checks[registration.id].orders if registration.id in pending_checks else set()
+                )
+                pending_checks[registration.id] = _PendingCheck(row, registration, orders | {row.row.order})
+        while len(pending_checks) > JOURNAL_UNCHECKED_MAX:
+            pending_checks.popitem(last=False)
 
     async def check_next(self) -> None:
         """Check a limited number of registrations. After a `PortError`, the next call continues."""
@@ -71,21 +73,23 @@ class BalanceCheck:
                 raise
 
     async def _check(self, pending: _PendingCheck) -> None:
-        newest = pending.row
+        newest_row = pending.row
         expected = sums_of_account(pending.registration)
         stored = [
             row.row
             for order in sorted(pending.orders | {order for _, order, _, _ in expected})
-            async for row in scan_rows(self._store, RowFilter(newest.organizer, order))
-            if row.registration == newest.registration and row.seq <= newest.seq
+            async for row in scan_rows(self._store, RowFilter(newest_row.organizer, order))
+            if row.registration == newest_row.registration and row.seq <= newest_row.seq
         ]
         if sums_of_rows(stored) == expected:
             self._meters.journal_checked(balanced=True)
             return
-        cursor = (await self._store.cursors()).get(newest.partition, Cursor())
-        if cursor.seq >= newest.seq:  # otherwise the partition is being rebuilt
+        cursor = (await self._store.cursors()).get(newest_row.partition, Cursor())
+        if cursor.seq >= newest_row.seq:  # otherwise the partition is being rebuilt
             self._meters.journal_checked(balanced=False)
-            _log.error("journal_unbalanced", organizer=newest.organizer, registration=newest.registration)
+            _log.error(
+                "journal_unbalanced", organizer=newest_row.organizer, registration=newest_row.registration
+            )
 
 
 def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:

@@ -47,7 +47,7 @@ class Closing(msgspec.Struct, frozen=True):
     It is false for months closed by release 0.9.0 or earlier, so it also selects those releases' rules.
     """
     names_paid_invoices: bool = False
-    """Whether a payment names only those of an order's separate invoices that it paid. False up to 1.1.0."""
+    """Whether a payment lists only the separate invoices that it paid. False up to release 1.1.0."""
 
 
 class ClosedMonths:
@@ -115,8 +115,7 @@ class ClosingStore:
         return ClosedMonths([record.value async for record in self._records.scan(organizer)])
 
     async def add(self, organizer: str, snapshot: ClosedMonths, closing: Closing, now_ms: int) -> bool:
-        """Store a closing and return True, or return False if any month was closed since `snapshot` was
-        loaded.
+        """Store a closing. Return False instead if any month was closed since `snapshot` was loaded.
 
         The caller must load `snapshot` before it determines `closing.position`.
         """

@@ -50,7 +50,7 @@ from veltrix.ports.journal import CashPosition, JournalRow, MonthFilter, RowFilt
 from veltrix.ports.payment_provider import MovementKind
 from veltrix.ports.registration import Ports
 
-_OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal
+_OPEN_AMOUNTS_LISTED: Final = 50  # the most events that a total lists with open amounts
 
 MONTH: Final = re.compile(r"[12]\d{3}-(0[1-9]|1[0-2])", re.ASCII)
 _MONTH_PARAM: Final = QueryParam(

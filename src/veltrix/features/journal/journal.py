@@ -103,7 +103,7 @@ class Journal(FactReader[int]):
 
 
 def _seq_if_relevant(numbered: NumberedFact) -> int | None:
-    """Return a subject that no other fact shares, because the journal must skip none of its facts."""
+    """Return the sequence number as a relevant fact's subject. It is unique, so no fact is skipped."""
     return numbered.seq if concerns_journal(numbered.fact) else None
 
 

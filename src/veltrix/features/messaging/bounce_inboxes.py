@@ -37,9 +37,7 @@ class Inbox(msgspec.Struct):
 
 
 class BounceInboxes:
-    """Polls each organizer's IMAP inbox in the background, and passes bounce reports to the
-    `BounceHandler`.
-    """
+    """Polls each organizer's IMAP inbox in the background, and passes bounces to the `BounceHandler`."""
 
     def __init__(
         self,

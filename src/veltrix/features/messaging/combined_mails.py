@@ -65,8 +65,9 @@ class CombinedMails:
     mailer: DirectMailer
 
     async def send(self, organizer: str, event: str, person: Person) -> None:
-        """Send the combined mail to the address without its `+tag`, so that a stranger cannot choose who
-        gets the link.
+        """Send the combined mail.
+
+        It goes to the address without its `+tag`, so that a stranger cannot choose who gets the link.
         """
         mailbox = mailbox_of(person.email)
         now_ms = self.ports.clock.now_ms()

@@ -1,5 +1,7 @@
-"""Checks whether an organizer's mail can reach an address: it may have bounced or be suppressed, or their
-mail may not work at all."""
+"""Checks whether an organizer's mail can reach an address.
+
+The address may have bounced or be suppressed, or the organizer's mail may not work at all.
+"""
 
 from __future__ import annotations
 
@@ -53,8 +55,9 @@ class DeliverabilityChecker:
         return recipient in await asyncio.shield(self._lookup)
 
     async def _load_blocked(self) -> set[tuple[str, str]]:
-        """Return the suppressed or bounced (organizer, address hash) pairs of the pending batch, which
-        keeps growing while the previous batch is read.
+        """Return the (organizer, address hash) pairs of the pending batch that are suppressed or bounced.
+
+        The pending batch keeps growing while the previous batch is read.
         """
         async with self._read_lock:
             batch, self._pending, self._lookup = list(self._pending), {}, None

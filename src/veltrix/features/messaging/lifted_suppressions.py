@@ -1,6 +1,6 @@
 """Remembers the unsubscriptions and complaints that were lifted.
 
-A stolen API key can lift them, and the person's refusal would then leave no trace for a restore to repeat.
+A stolen API key can lift them. Without this record, a restore could not reapply the person's refusal.
 """
 
 from __future__ import annotations

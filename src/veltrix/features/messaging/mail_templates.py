@@ -315,8 +315,10 @@ class MailTemplateOperations:
         return action_response(Ordered(action_number), request)
 
     async def _draft_to_preview(self, request: HttpRequest, body: PreviewBody) -> tuple[Draft, str]:
-        """The draft to render, and its source: the request (`draft`), the saved template (`yours`), or
-        `standard`."""
+        """Return the draft to render and its source.
+
+        The source is `draft` for the request's texts, `yours` for the saved template, or `standard`.
+        """
         if isinstance(body.text, str) or isinstance(body.subject, str) or isinstance(body.html, str):
             parts = [part if isinstance(part, str) else "" for part in (body.subject, body.text, body.html)]
             return self._valid_draft(request, *parts), "draft"

@@ -19,10 +19,12 @@ from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
 
-MESSAGE_BARRIER_LEASE_MS: Final = 300_000  # how long later news waits for a message whose job stands still
+MESSAGE_BARRIER_LEASE_MS: Final = 300_000  # how long later news waits for a message whose job is stalled
 
 
 class Barrier(msgspec.Struct):
+    """Holds back later announcements and messages about the events of a message that is being queued."""
+
     sent_ms: int
     versions: dict[str, int]
     """The version that each of the message's events had at `sent_ms`, by event id."""
@@ -37,7 +39,7 @@ class MessageBarrierStore:
         self._clock = clock
 
     async def add(self, organizer: str, job: str, events: Iterable[Event]) -> None:
-        """Give a sending job its barrier, unless the job has one."""
+        """Create the barrier of a sending job, unless the job already has one."""
         now_ms = self._clock.now_ms()
         barrier = Barrier(now_ms, {event.id: event.version for event in events}, now_ms)
         await self._records.add(

@@ -153,13 +153,16 @@ class Message(msgspec.Struct):
         return self.body.send and shifted_send(self.body.send, shift, event.spec.time_zone)
 
     def due_ms(self, event: Event) -> int | None:
-        """Return when the message is due; None if it is not scheduled, or depends on an abandoned date."""
+        """Return when the message is due, or None if it is unscheduled or its event has no new date yet."""
         send = self.send_for(event)
         if send is None or self.status is not MessageStatus.SCHEDULED:
             return None
-        knows_of_postponement = send.when is When.AT and self.changed_ms > event.moves.rescheduled_ms
+        is_timed_after_postponement = send.when is When.AT and self.changed_ms > event.moves.rescheduled_ms
         if not (
-            event.spec.has_date() or send.when is When.NOW or knows_of_postponement or self.after_cancellation
+            event.spec.has_date()
+            or send.when is When.NOW
+            or is_timed_after_postponement
+            or self.after_cancellation
         ):
             return None
         return message_due_ms(send, event)
@@ -294,11 +297,13 @@ def without_donors(
 ) -> dict[str, str]:
     """Limit a selection to attendees, unless it picks people by ticket type, name, tag or open amount."""
     has_donations = any(ticket_type.is_donation for ticket_type in ticket_types)
-    keys = ",".join(ticket_type.key for ticket_type in ticket_types if ticket_type.is_for_people)
-    is_personal = not to.keys().isdisjoint(("registrations", "q", "tag"))
+    attendee_type_keys = ",".join(
+        ticket_type.key for ticket_type in ticket_types if ticket_type.is_for_people
+    )
+    selects_individuals = not to.keys().isdisjoint(("registrations", "q", "tag"))
     is_about_money = "pending" in to or PaymentState.PAID not in to.get("payment", "paid").split(",")
-    if has_donations and keys and not (is_personal or is_about_money):
-        return {"category": keys, **to}
+    if has_donations and attendee_type_keys and not (selects_individuals or is_about_money):
+        return {"category": attendee_type_keys, **to}
     return dict(to)
 
 

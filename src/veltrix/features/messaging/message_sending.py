@@ -248,12 +248,12 @@ class MessageSender:
             return Step.DONE
         if record.value.body.earlier and _is_cancelled_since(record.value, event):
             return await self._finish(record, "cancelled")
-        is_behind, changed_ms = (
+        waits_for_earlier_message, changed_ms = (
             await self._check_barriers(context.organizer, barrier) if barrier else (False, 0)
         )
         if (
             wait_ms := _PAUSE_MS
-            if is_behind
+            if waits_for_earlier_message
             else await self._backlog_wait_ms(context, is_awaited=changed_ms > 0)
         ):
             # Count the registrations early, so that the API can report them as waiting.
@@ -270,25 +270,25 @@ class MessageSender:
         return await self._send_batch(context, record, event, max(sent_ms, backdated_ms))
 
     async def _check_barriers(self, organizer: str, own: Barrier) -> tuple[bool, int]:
-        """Return whether an earlier message goes first, and the time of a waiting change (0 if none).
+        """Return whether an earlier message must be queued first, and when a waiting event change was made.
 
-        A change that waits for a later message counts too, because that message may wait for this one.
+        The time is that of the oldest change that a barrier holds back, or 0 if there is none. Changes held
+        back by a later message count too, because that message may be waiting for this one.
         """
-        is_behind, changes_ms = False, []
+        waits_for_earlier_message, changes_ms = False, []
         for barrier in (own, *await self._barriers.active(organizer)):  # its own lease may have ended
             if barrier.sent_ms < own.sent_ms:
-                is_behind |= not barrier.versions.keys().isdisjoint(own.versions)
+                waits_for_earlier_message |= not barrier.versions.keys().isdisjoint(own.versions)
                 continue
             for event_id, version in barrier.versions.items():
                 with suppress(Problem):  # the event was deleted
                     event = (await self._event_cache.find(event_id)).event
                     if event.version > version:
                         changes_ms.append(min(event.changed_ms, self._ports.clock.now_ms()))
-        return is_behind, min(changes_ms, default=0)
+        return waits_for_earlier_message, min(changes_ms, default=0)
 
     def _wait_until_saved(self, context: _Context) -> NextStep:
-        """Poll for a message that is still being saved. Give up eventually, because the saving process may
-        have died."""
+        """Poll for a message that is still being saved. Give up eventually, in case that process died."""
         context.progress.polls += 1
         return (
             At(self._ports.clock.now_ms() + _PAUSE_MS)
@@ -299,8 +299,7 @@ class MessageSender:
     async def _begin(
         self, context: _Context, record: Record[Message], event: Event, barrier: Barrier | None
     ) -> NextStep:
-        """Hand the text to the notification service once the message is due, unless it has become
-        obsolete."""
+        """Hand the text to the notification service once the message is due, unless it is obsolete."""
         message = record.value
         now_ms = self._ports.clock.now_ms()
         send = message.body.send
@@ -310,7 +309,7 @@ class MessageSender:
             due_ms = limits.CLOCK_MAX_MS
         if barrier is None and due_ms <= now_ms:
             await self._add_barrier(context.key, message, event.id)
-            event = (await self._event_cache.latest(event.id)).event  # any later change meets the barrier
+            event = (await self._event_cache.latest(event.id)).event  # the barrier holds back later changes
         is_already_sent = barrier is not None and send.when is When.NOW
         if not is_already_sent and _is_cancelled_since(message, event):
             return await self._finish(record, "cancelled")
@@ -401,7 +400,7 @@ class MessageSender:
                 )
             recipients += _recipients_of(addressees)
             registration_ids += [registration_id] * len(addressees)
-            # `undrawn_arrival` is the position in request order, which a lottery does not change.
+            # `undrawn_arrival` is the position in request order, which a draw does not change.
             progress.last_arrival = registration.undrawn_arrival
             context.count("sent")
         if message.body.pinned:
@@ -481,6 +480,11 @@ class MessageSender:
         return Step.DONE if await self.records.change(record, ended) else At(now_ms)
 
     async def _backlog_wait_ms(self, context: _Context, *, is_awaited: bool) -> int:
+        """Return how long to wait before the next batch, and adjust the batch size.
+
+        `is_awaited` means that an event change is waiting for this message. The job then uses the largest
+        batches, and waits only until the previous batch is queued.
+        """
         progress = context.progress
         if is_awaited:
             progress.portion = limits.MESSAGE_PORTION_MAX
@@ -491,8 +495,7 @@ class MessageSender:
         return wait_ms
 
     async def _first_after(self, ids: Sequence[str], arrival: int | UnsetType) -> int:
-        """Binary search for the index of the first registration after `arrival`. `ids` are in order of
-        arrival."""
+        """Return the index of the first registration after `arrival`. `ids` are in order of arrival."""
         if arrival is UNSET or arrival < 0:
             return 0
         low = 0
@@ -529,8 +532,7 @@ class MessageSender:
         return await self._notification.notification_settings.add_action(action)
 
     def _next_check_ms(self, due_ms: int) -> int:
-        """When to check a scheduled message next: periodically before it is due, because its event may be
-        moved."""
+        """Return when to check a scheduled message next. Checks are periodic, because its event may move."""
         return min(due_ms, self._ports.clock.now_ms() + round(MESSAGE_RECHECK_S * 1000))
 
 
@@ -551,8 +553,7 @@ async def delete_messages_mentioning(
     event: Event,
     email: str,
 ) -> None:
-    """Delete an event's messages that contain this address in their text or recipient filter. Used by
-    erasure."""
+    """Delete an event's messages whose text or recipient filter contains this address, for an erasure."""
     records = RecordStore(documents, signer, entropy, KIND, Message)
     pattern = rf"(?<![\w.+-]){re.escape(email)}(?![\w-]|\.\w)"  # not as a part of another address
     mention = re.compile(pattern, re.IGNORECASE)
