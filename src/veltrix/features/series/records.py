@@ -63,7 +63,7 @@ class Occurrence(msgspec.Struct, array_like=True):
 
     @property
     def starts(self) -> str:
-        """The stored local start, which may be abandoned. It serves to sort, like `planned_start_ms`."""
+        """The local start time. An `undated` occurrence keeps its former start, for sorting."""
         return self.moved or self.at
 
     def starts_ms(self, zone: str) -> EventTime:
@@ -143,7 +143,7 @@ class Series(msgspec.Struct):
     """The changes whose webhooks are not queued yet, each with a deduplication key."""
     slug: str = ""
     first_records: list[str] = []
-    """The fingerprints of the messages and the design that the first event had when it was repeated."""
+    """The fingerprints of the first event's messages and design, as they were when the series was created."""
 
     @property
     def zone(self) -> str:

@@ -267,6 +267,5 @@ def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
     spec = view.event.spec
     if occurrence.fingerprint in ("", spec_fingerprint(spec)):
         return False
-    return occurrence.fingerprint != spec_fingerprint(
-        replace(spec, codes_by_ticket_type=False)
-    )  # a repair is no edit
+    # The automatic repair of access codes sets `codes_by_ticket_type`, which does not count as an edit.
+    return occurrence.fingerprint != spec_fingerprint(replace(spec, codes_by_ticket_type=False))

@@ -44,7 +44,7 @@ class SeriesSlugs:
         self._owner_cache = RecordCache(self._owners, ports.clock, "")
 
     async def organizer_of(self, series_id: str) -> str:
-        """Return the organizer for an address that has only the series' id; empty if there is none."""
+        """Return the organizer for a URL that has only the series' id; empty if there is none."""
         return await self._owner_cache.get(_NO_ORGANIZER, series_id)
 
     async def register(self, organizer: str, series_id: str) -> None:
@@ -94,6 +94,7 @@ class SeriesSlugs:
         return [record.id for record in records]
 
     async def _reserve(self, organizer: str, series_id: str, slug: str) -> bool:
+        """Reserve the slug if it is free, and return whether it now belongs to this series."""
         owner = SlugOwner(series_id)
         await self._records.add(
             self._records.new(organizer, slug, owner, self._clock.now_ms(), about=series_id)

@@ -1,4 +1,10 @@
-"""Applies a change of one event's JSON to another event, which may have edits of its own."""
+"""Applies a change of one event's JSON to another event, which may have edits of its own.
+
+`before` and `after` are the changed event's old and new values, and `own` is the other event's value. If the
+change sets a new venue and the other event has a title of its own, the result has that venue and that title.
+
+Objects are merged field by field, lists entry by entry, and seating plans seat by seat.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +21,8 @@ _Part = TypeVar("_Part", Section, Row)
 def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
     """Return `own` with the change from `before` to `after`. None stands for an absent value.
 
-    `keeps_own` decides where both have changed the same value. A text is one value with its translations.
+    If both sides changed the same value, `own` wins if `keeps_own` is set, and otherwise `after` wins. A text
+    with its translations (an object with a "default" key) counts as a single value.
     """
     versions = before, after, own
     if after in (before, own):
@@ -25,6 +32,7 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
     if all(
         isinstance(version, dict) and "default" not in version for version in versions
     ) and not _have_conflicting_starts(versions):
+        # Keep the fields that either side added. Drop those that either side removed, with one exception.
         return {
             name: merged(before.get(name), after.get(name), own.get(name), keeps_own=keeps_own)
             for name in after | own
@@ -38,12 +46,16 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
 
 
 def _outlasts_removal(before: Any, own: Any) -> bool:
-    """Whether an edit keeps a removed text or programme item. Other settings may refer to keyed entries."""
+    """Whether a value that the change removes is kept, because the other event has edited it.
+
+    This applies to texts and programme items. An entry with a key is always removed, because other settings
+    may refer to it.
+    """
     return own != before and isinstance(own, dict) and not _key(own)
 
 
 def _have_conflicting_starts(items: tuple[Any, ...]) -> bool:
-    """Whether both sides changed a programme item's list of start times, of which a mix makes no sense."""
+    """Whether each side gave a programme item different slot start times, which must not be mixed."""
     rows = [item.get("slots") or {} for item in items]
     starts = {(row.get("count"), *row.get("offsets", ())) for row in rows if isinstance(row, dict)}
     return len(starts) == len(items) and any(row.get("offsets") for row in rows)
@@ -55,12 +67,14 @@ def _is_sequence(entries: list[Any]) -> bool:
 
 
 def _key(entry: Any) -> Any:
+    """Return an entry's key or code, or None if it has neither. A plain value is its own key."""
     if not isinstance(entry, dict):
         return entry
     return entry.get("key") or entry.get("code") or entry.get("slots", {}).get("key")
 
 
 def _identity(entry: Any) -> Any:
+    """Return an entry's key, or else its title. None if the entry has neither."""
     if (key := _key(entry)) is not None or entry is None:
         return key
     title = entry.get("title")
@@ -68,16 +82,20 @@ def _identity(entry: Any) -> Any:
 
 
 def _aligned(before: list[Any], entries: list[Any]) -> dict[object, Any]:
-    """Return the entries by their positions in `before`, and new entries by their identities."""
+    """Turn a list into a dict in which the same entry has the same key in every version of the list.
+
+    An entry that matches one in `before` is keyed by its position there. A new entry is keyed by its identity
+    and a count that distinguishes duplicates.
+    """
     positions: dict[int, int] = {}
-    for clue in _CLUES:
+    for criterion in _MATCH_CRITERIA:
         matched = set(positions.values())
         unmatched = defaultdict[str, deque[int]](deque)
         for position, entry in enumerate(before):
-            if position not in matched and (value := clue(entry, position)) is not None:
+            if position not in matched and (value := criterion(entry, position)) is not None:
                 unmatched[str(value)].append(position)
         for index, entry in enumerate(entries):
-            if index not in positions and (candidates := unmatched.get(str(clue(entry, index)))):
+            if index not in positions and (candidates := unmatched.get(str(criterion(entry, index)))):
                 positions[index] = candidates.popleft()
     repetitions = Counter[str]()
     aligned: dict[object, Any] = {}
@@ -87,18 +105,21 @@ def _aligned(before: list[Any], entries: list[Any]) -> dict[object, Any]:
     return aligned
 
 
-def _keyless(entry: Any, name: str) -> Any:
+def _field_if_keyless(entry: Any, name: str) -> Any:
     return entry.get(name) if _key(entry) is None else None
 
 
-_CLUES: Final[Sequence[Callable[[Any, int], object]]] = (
-    lambda entry, _: (_identity(entry), _keyless(entry, "time")),
+_MATCH_CRITERIA: Final[Sequence[Callable[[Any, int], object]]] = (
+    lambda entry, _: (_identity(entry), _field_if_keyless(entry, "time")),
     lambda entry, _: _identity(entry),
-    lambda entry, _: _keyless(entry, "time"),
-    lambda entry, _: _keyless(entry, "details"),
+    lambda entry, _: _field_if_keyless(entry, "time"),
+    lambda entry, _: _field_if_keyless(entry, "details"),
     lambda entry, position: position if _key(entry) is None else None,
 )
-"""What identifies an entry in an edited list, the best first. An entry without a key may be renamed."""
+"""The ways to recognize an entry in an edited list, the most reliable first.
+
+An entry without a key may have been renamed, so its time, details and position are tried too.
+"""
 
 
 def merged_hall(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
@@ -112,7 +133,7 @@ def merged_hall(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
 
 
 def _renames_edited_seat(before: Hall, after: Hall, own: Hall) -> bool:
-    """Whether a seat may have a new name, under which its edit would be lost."""
+    """Whether the change may have renamed a seat that `own` has edited, which would lose the edit."""
     removed, added = before.seats.keys() - after.seats.keys(), after.seats.keys() - before.seats.keys()
     return bool(added) and any(own.seats.get(key) != before.seats[key] for key in removed)
 

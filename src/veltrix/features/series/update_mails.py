@@ -210,7 +210,10 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
 
 
 def _used_tickets_news(occurrence: AttendeeOccurrence) -> str:
-    """All hear of a revalidation, which may have cleared the check-ins."""
+    """Return what the mail says about checked-in tickets after a new start, or "" for nothing.
+
+    Every confirmed order gets "valid_again" after a revalidation, which may have cleared its check-ins.
+    """
     event, order = occurrence.view.event, occurrence.registration
     if (
         order.status is not RegistrationStatus.CONFIRMED

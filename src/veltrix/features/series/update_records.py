@@ -65,9 +65,12 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     merge_base: dict[str, Any] | UnsetType = UNSET
     """The source event's request body before its edit, if the update is merged."""
     merged_occurrences: list[int] = []
-    """Replaces `occurrences` in a merged update. A process of 1.0.0 would overwrite the edited ones."""
+    """The numbers of all occurrences of a merged update, including the manually edited ones.
+
+    They are not stored in `occurrences`, because a process of release 1.0.0 would overwrite the manual edits.
+    """
     overwritten: list[str] = []
-    """The events whose own edits give way to the update."""
+    """The ids of the events whose manual edits the update overwrites."""
     keep_donations: bool | UnsetType = UNSET
     """Whether `refund` applies only to tickets."""
     rescheduling: RescheduleBody | None = None

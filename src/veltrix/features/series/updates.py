@@ -111,7 +111,6 @@ async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str
     """Return the source event id of the series' unfinished update, or "" if no update is running."""
     for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
         if record.value.status not in FINAL_JOB_STATUSES:
-            # `Job.order` holds the job's params.
             return msgspec.convert(record.value.params, SeriesUpdateParams).event
     return ""
 
@@ -188,7 +187,7 @@ class SeriesUpdates:
         return old_values, affected
 
     async def _with_current_dates(self, series: Series, source: str) -> Series:
-        """The range of an update must also be right for a date that has moved just now."""
+        """Return the series with up-to-date start times, so that a date that just moved is placed right."""
         upcoming = upcoming_occurrences(series, self._clock.now_ms())
         return await self._store.with_current_dates(series, source, *(date.event for date in upcoming))
 
@@ -280,7 +279,7 @@ class SeriesUpdates:
         changed_names = frozenset(
             name for name in new_body | old_body if new_body.get(name) != old_body.get(name)
         )
-        changed_names -= TIME_FIELDS - patch.keys()  # each occurrence covers its slots by itself
+        changed_names -= TIME_FIELDS - patch.keys()  # each occurrence adjusts its own times to its slots
         announcement: dict[str, Any] = {
             name: patch[name] for name in ("change_note", "notify") if name in patch
         }
@@ -379,7 +378,10 @@ class SeriesUpdates:
         first: FirstOccurrenceUpdate | None,
         inclusion: Inclusion,
     ) -> None:
-        """Record how the source has changed: by this request, or else since it was like the template."""
+        """Set the fields of `params` that say how to merge or reschedule the occurrences.
+
+        The change is the edit in `first`, or else the difference between the source event and the template.
+        """
         series = (await self._store.find(organizer, params.series)).value
         source, cached_event = _source_of(series, params.event), await self._event_cache.latest(params.event)
         spec = cached_event.event.spec
@@ -403,7 +405,7 @@ class SeriesUpdates:
         overwritten: Sequence[str] = (),
         zone: str = "",
     ) -> dict[str, tuple[str, str]]:
-        """Return `SeriesUpdateProgress.new_times` for the occurrences that follow an event to `times`."""
+        """Compute `SeriesUpdateProgress.new_times` for a move of `event` to `times` (start and end)."""
         series = (await self._store.find(organizer, series_id)).value
         source = (await self._event_cache.latest(event)).event
         move = SeriesMove(series, _source_of(series, event), _start_before(source, times[0]), times)
@@ -462,7 +464,7 @@ class SeriesUpdates:
             )
         if remaining:
             return Step.CONTINUE
-        # A client that has waited for this job must not also wait for the reaction.
+        # A reaction would refresh the dates later, but a client expects them as soon as the job is done.
         updated_events = params.event, *(progress.previous_starts or ())
         if refreshed := await self._store.refresh_dates(context.organizer, params.series, *updated_events):
             await self._generator.sync_passes(refreshed)
@@ -474,6 +476,7 @@ class SeriesUpdates:
         return Step.DONE
 
     async def _own_fields(self, context: UpdateContext, series: Series) -> dict[str, list[str]]:
+        """Return the manually edited fields of each event whose edits the update keeps."""
         return {
             occurrence.event: list(
                 changed_fields(series, occurrence, await self._event_cache.latest(occurrence.event))
@@ -570,16 +573,16 @@ class SeriesUpdates:
                 if is_manually_edited(occurrence, view)
                 else spec_fingerprint(updated_view.event.spec)
             )
-            changed = partial(msgspec.structs.replace, fingerprint=fingerprint, problem="")
+            mark_updated = partial(msgspec.structs.replace, fingerprint=fingerprint, problem="")
             await self._generator.update_occurrence(
-                context.organizer, params.series, occurrence.number, changed
+                context.organizer, params.series, occurrence.number, mark_updated
             )
         return True
 
     async def _change(
         self, context: UpdateContext, series: Series, occurrence: Occurrence, view: EventView
     ) -> bool:
-        """Reschedule or patch an occurrence, and return whether its attendees are concerned."""
+        """Reschedule or patch an occurrence, and return whether the mail should list it."""
         params, path = context.params, f"/v1/events/{occurrence.event}"
         announced = _cancellation_kind(params) if params.what is What.CANCEL else SeriesAnnouncement.CHANGE
         membership = SeriesMembership(params.series, announced)
@@ -645,7 +648,7 @@ def _source_of(series: Series, event: str) -> Occurrence:
 
 
 def _start_before(event: Event, new_start: str) -> str:
-    """Return an occurrence's start before its move to `new_start`, which may have happened already."""
+    """Return an occurrence's start before its move to `new_start`, even if it has already been moved."""
     moved_from = event.spec.series.moved_from if event.spec.series else None
     return moved_from if moved_from and event.spec.starts_local == new_start else event.spec.starts_local
 
@@ -679,7 +682,11 @@ def _updated_fields(
 
 
 def _updated_template(context: UpdateContext, series: Series) -> dict[str, Any]:
-    """A change that fits only the source's own edits is left out, or no more dates could be created."""
+    """Return the template with the update applied, or unchanged if the result would be invalid.
+
+    A change may be valid only together with the source event's manual edits. No further occurrences could be
+    created from an invalid template.
+    """
     updated = series.template | _updated_fields(context, series.model, series.template)
     spec = spec_of_body({name: value for name, value in updated.items() if value is not None})
     return series.template if check_spec(spec) else body_of_spec(spec)

@@ -25,6 +25,7 @@ class ChangeTaskFinder:
     ports: Ports
     messages: RecordStore[Message]
     code_repairs: RecordStore[int]
+    """For each event whose access codes were repaired, the time until which a task reports the repair."""
     vat_repair: VatRepair
     series: SeriesStore
 
@@ -44,7 +45,7 @@ class ChangeTaskFinder:
                 yield Task(TaskKind.INACTIVE_CODES, event.id)
 
     async def find_pass_tasks(self, organizer: str) -> AsyncIterator[Task]:
-        """Yield the passes that have had no date in their validity since a cancellation returned a visit."""
+        """Yield a task for the passes that got a visit back after a cancellation, but cannot use it."""
         for sale in await self.series.pass_sales.list_current(organizer):
             view = await self.ports.queries.event(sale.id) if sale.value.returned_ms else None
             if view is None or view.event.status is EventStatus.CANCELLED or view.event.spec.archived:
@@ -59,6 +60,7 @@ class ChangeTaskFinder:
             yield Task.from_cases(TaskKind.UNUSABLE_PASSES, sale.id, pass_ids).linked_to_orders()
 
     async def _is_unusable(self, sale: EventSpec, pass_id: str, next_start_ms: int | None) -> bool:
+        """Whether an active pass has visits left, but no occurrence starts before the pass expires."""
         visit_pass = await self.ports.queries.registration(pass_id)
         if visit_pass is None or visit_pass.status not in ACTIVE or not visits_left(sale, visit_pass):
             return False

@@ -45,10 +45,14 @@ from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
-_TASK_PAYMENTS_READ: Final = 20  # an event's newest online payments, to find the last one that was tried
-_TASK_ROWS_WAIT_S: Final = 1.0  # for an event's order rows, if they are far behind
-_TASK_STATEMENT_MS: Final = 86_400_000  # before a reservation expires, a bank statement is requested
-_TASK_STATEMENT_VALID_MS: Final = 2 * 86_400_000  # unless one was imported within this time before it expires
+_RECENT_PAYMENTS_MAX: Final = 20
+"""How many of an event's newest online payments are read to find the last attempt."""
+_ORDER_ROWS_TIMEOUT_S: Final = 1.0
+"""How long to wait for an event's order rows to catch up with the ledger."""
+_STATEMENT_LEAD_MS: Final = 86_400_000
+"""How long before an unpaid order expires the organizer is asked to import a bank statement."""
+_STATEMENT_VALID_MS: Final = 2 * 86_400_000
+"""No bank statement is requested for an order that expires within this time after the last import."""
 
 
 @dataclass(frozen=True)
@@ -69,7 +73,7 @@ class EventTaskFinder:
         Return (tasks, real money paid, number of test mode tickets, `expiries_ms` for `poll`).
         """
         try:
-            async with asyncio.timeout(_TASK_ROWS_WAIT_S):
+            async with asyncio.timeout(_ORDER_ROWS_TIMEOUT_S):
                 orders = await self.orders.of_event(event.id)
         except TimeoutError:
             return None
@@ -123,12 +127,16 @@ class EventTaskFinder:
         type_keys = {key for question in ticket_type_questions(form) for key in question.asked_with}
         order_ids = []
         async for page in registration_pages(self.ports.queries, Filter(event.id, SEATED)):
-            asked = [
+            orders_with_questions = [
                 order
                 for order in page
                 if any(ticket.ticket_type in type_keys for ticket in order.places(with_ended=True))
             ]
-            for order, data in zip(asked, await decrypt_registrations(self.ports.vault, asked), strict=True):
+            for order, data in zip(
+                orders_with_questions,
+                await decrypt_registrations(self.ports.vault, orders_with_questions),
+                strict=True,
+            ):
                 unanswered = unanswered_by_ticket(form, order, data)
                 if any(
                     ticket.number in unanswered and not ticket.is_checked_in(None)
@@ -180,7 +188,7 @@ class EventTaskFinder:
             if expiries_ms and await self._needs_statement(event, expiries_ms):
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
-            recent_payments = await self.payments.page(event.organizer, _TASK_PAYMENTS_READ, event=event.id)
+            recent_payments = await self.payments.page(event.organizer, _RECENT_PAYMENTS_MAX, event=event.id)
             last_attempt = next(
                 (record for record in recent_payments if record.value.stage is not Stage.WAITING), None
             )
@@ -212,8 +220,8 @@ class EventTaskFinder:
         """Return whether a bank statement should be imported, because an unpaid order expires soon and its
         transfer may have arrived since the last statement.
         """
-        checked_until_ms = await self.statement_times.last_ms(event) + _TASK_STATEMENT_VALID_MS
-        soon_ms = self.ports.clock.now_ms() + _TASK_STATEMENT_MS
+        checked_until_ms = await self.statement_times.last_ms(event) + _STATEMENT_VALID_MS
+        soon_ms = self.ports.clock.now_ms() + _STATEMENT_LEAD_MS
         return any(checked_until_ms < expiry_ms <= soon_ms for expiry_ms in expiries_ms)
 
     async def _undeliverable_invitations(self, event: Event) -> list[str]:
@@ -237,4 +245,5 @@ class EventTaskFinder:
 
 
 def _start_deadline_ms(event: Event) -> int:
+    """Return the event's start as a task's deadline, skipping days that took place. 0 if it is unknown."""
     return known_or(event.spec.remainder().starts_ms(), 0)

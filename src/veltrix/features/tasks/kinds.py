@@ -28,8 +28,10 @@ from veltrix.formats.texts import texts
 from veltrix.ports.access import ApiKey
 from veltrix.ports.members import Role
 
-_TASK_LINKED_ORDERS_MAX: Final = 40  # order ids in the link of a task, which must fit a chat message
-_TASK_REMINDER_MS: Final = 2 * 86_400_000  # before a task's deadline
+_TASK_LINKED_ORDERS_MAX: Final = 40
+"""The most order ids in a task's link, which must fit into a chat message."""
+_TASK_REMINDER_MS: Final = 2 * 86_400_000
+"""How long before a task's deadline a reminder is sent."""
 
 PAYMENT_ACCOUNT_PAGE: Final = "/console/payment-account"
 RESTORE_PAGE: Final = "/console/restore"
@@ -176,7 +178,7 @@ class TaskKind(StrEnum):
     MISSING_ANSWERS = "missing_answers", TaskSpec("/people")
     MISSING_FILES = "missing_files", TaskSpec("/answer-files")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)
-    # A draw (ticket lottery) still waits for its public source of randomness, the beacon.
+    # A draw still waits for its public source of randomness, the beacon.
     BEACON_OVERDUE = "beacon_overdue", TaskSpec("/give-up-beacon", urgent=True)
     # The operator has not set up access to the beacon.
     NO_RELAYS = "no_relays", TaskSpec("", urgent=True)
@@ -191,10 +193,10 @@ class TaskKind(StrEnum):
     TOP_UP = "top_up", TaskSpec("/payments/online", urgent=True, detail=_balance)
     # Waiting refunds would return money that banks have already charged back.
     STOP_REFUNDS = "stop_refunds", TaskSpec("/payments/online", urgent=True, detail=_balance)
-    # Unpaid reservations expire within a day, so a bank statement should be imported.
+    # Unpaid holds expire within a day, so a bank statement should be imported.
     TRANSFERS_DUE = "transfers_due", TaskSpec("/payments/files", urgent=True)
     TRANSFERS_OVERDUE = "transfers_overdue", TaskSpec("/people?pending=transfer", urgent=True)
-    # Reservations are underpaid.
+    # Held orders are underpaid.
     SHORTFALLS = "shortfalls", TaskSpec("/people?pending=shortfall")
     # Orders that were paid outside Veltrix need a refund.
     REFUNDS_ELSEWHERE = "refunds_elsewhere", TaskSpec("/people?pending=refund_elsewhere")

@@ -18,10 +18,14 @@ from veltrix.features.tasks.kinds import Notify, Task
 from veltrix.features.tasks.task_list import TaskListing
 from veltrix.ports.queries import EventView
 
-_TASK_BATCH_MS: Final = 300_000  # between two notifications of an organization
-_TASK_GROWTH_MS: Final = 3_600_000  # before further cases of an open task are notified
-_TASK_FIRST_REPEAT_MS: Final = 7 * 86_400_000  # before a task that is still open is notified again
-_TASK_REPEAT_MS: Final = 30 * 86_400_000  # between its further notifications
+_NOTIFICATION_GAP_MS: Final = 300_000
+"""The shortest time between two task notifications to an organization."""
+_NEW_CASES_DELAY_MS: Final = 3_600_000
+"""How long after a task's notification its further cases are held back."""
+_FIRST_REMINDER_MS: Final = 7 * 86_400_000
+"""The time until the first reminder of a task that is still open."""
+_LATER_REMINDER_MS: Final = 30 * 86_400_000
+"""The time between later reminders."""
 _SUMMARY_HOUR: Final = 7
 
 
@@ -65,7 +69,7 @@ class NotificationState(msgspec.Struct):
             for task_id, last in self.tasks.items()
             if task_id in tasks or last.event in listing.outdated_events or not listing.has_all_events
         }
-        if now_ms < self.tasks_ms + _TASK_BATCH_MS:
+        if now_ms < self.tasks_ms + _NOTIFICATION_GAP_MS:
             return []
         due_tasks = [
             task for task in tasks.values() if _is_notification_due(task, self.tasks.get(task.id), now_ms)
@@ -89,13 +93,13 @@ class NotificationState(msgspec.Struct):
         if not has_all_totals or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
             return []
         sales = []
-        earlier, self.sold = self.sold, {}
+        previous_totals, self.sold = self.sold, {}
         for event, snapshot in listing.snapshots.items():
             view = listing.views[event]
             after = self.sold[event] = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
-            # The totals of an ended event are forgotten. If it resumes, its former sales are no news.
+            # The totals of an ended event are forgotten. If it is rescheduled, do not report them as new.
             has_moved = view.event.created_ms < self.summary_ms < view.event.moves.rescheduled_ms
-            before = earlier.get(event, after if has_moved else (0, 0))
+            before = previous_totals.get(event, after if has_moved else (0, 0))
             # Report nothing on the first call, or for an event that had ended by the last summary.
             if after != before and 0 < self.summary_ms < view.event.spec.effective_end_ms():
                 sales.append(Sale(event, after[0] - before[0], after[1] - before[1]))
@@ -121,8 +125,8 @@ def _is_notification_due(task: Task, last: LastNotification | None, now_ms: int)
         return True
     if last.cases.issuperset(task.cases):
         can_wait = last.is_repeat or task.deadline_ms > now_ms  # a deadline has its own reminder
-        return now_ms - last.at_ms >= (_TASK_REPEAT_MS if can_wait else _TASK_FIRST_REPEAT_MS)
-    return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + _TASK_GROWTH_MS
+        return now_ms - last.at_ms >= (_LATER_REMINDER_MS if can_wait else _FIRST_REMINDER_MS)
+    return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + _NEW_CASES_DELAY_MS
 
 
 def _next_morning_ms(after_ms: int, zone: str) -> float:

@@ -32,10 +32,12 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
-_TASK_ORGANIZERS_MAX: Final = 100_000  # reviewed after a start; others after their next fact
+_STARTUP_ORGANIZERS_MAX: Final = 100_000
+"""How many organizers are reviewed when the process starts. Any others are reviewed after their next fact."""
 TASK_POLL_S: Final = 10.0
-_TASK_IDLE_MS: Final = 120_000  # between reviews without facts; also the lease of a review
-_TASK_PAUSE_FACTOR: Final = 50  # the pause after a review, as a multiple of its duration
+_REVIEW_INTERVAL_MS: Final = 120_000
+"""The time between reviews while no facts arrive. A review's lease lasts equally long."""
+_PAUSE_FACTOR: Final = 50  # the pause after a review, as a multiple of its duration
 
 
 class _ReviewState(msgspec.Struct):
@@ -66,7 +68,7 @@ class TaskNotifier:
             await asyncio.sleep(TASK_POLL_S)
             try:
                 if not has_started:
-                    pending.update(await self._queries.organizers(_TASK_ORGANIZERS_MAX))
+                    pending.update(await self._queries.organizers(_STARTUP_ORGANIZERS_MAX))
                     has_started = True
                 due = {organizer for organizer, due_ms in self._due_ms.items() if self._is_due(due_ms)}
                 for organizer in sorted(pending | due):
@@ -94,30 +96,30 @@ class TaskNotifier:
             await self._reviews.add(record)
         if not self._is_due(record.value.earliest_ms):
             return None
-        self._due_ms[organizer] = now_ms + _TASK_IDLE_MS
+        self._due_ms[organizer] = now_ms + _REVIEW_INTERVAL_MS
         return record if is_periodic else await self._lease(record)
 
     async def _lease(self, record: Record[_ReviewState]) -> Record[_ReviewState] | None:
-        """Block other processes' reviews for `_TASK_IDLE_MS`.
+        """Block other processes' reviews for `_REVIEW_INTERVAL_MS`.
 
         Return None if the record was changed concurrently.
         """
-        record.value.earliest_ms = self._clock.now_ms() + _TASK_IDLE_MS
+        record.value.earliest_ms = self._clock.now_ms() + _REVIEW_INTERVAL_MS
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
     async def _review(self, record: Record[_ReviewState]) -> None:
         organizer = record.id
         review = record.value
         began_s = self._clock.monotonic_s()
-        has_audience = await self._announcer.has_recipients(organizer)
+        has_recipients = await self._announcer.has_recipients(organizer)
         # With nobody to notify, a review only serves to refresh stored snapshots of the task list.
-        if not has_audience and not await self._tasks.has_snapshots(organizer):
+        if not has_recipients and not await self._tasks.has_snapshots(organizer):
             return
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
         now_ms = self._clock.now_ms()
         previous_state = deepcopy(review.heard)
         newest = await self._queries.events(EventQuery(organizer, order=EventOrder.LAST_CREATED), "", 1)
-        if has_audience and newest and review.unsent is None:
+        if has_recipients and newest and review.unsent is None:
             # The newest event supplies the time zone and the language of the notifications.
             newest_spec = newest[0].event.spec
             # The `take_*` methods return what is due, and mark it as notified.
@@ -130,9 +132,9 @@ class TaskNotifier:
             await self._announcer.announce(organizer, review.unsent, listing)
             record, review.unsent = stored, None
         # Pause in proportion to the review's duration, to limit the load from large organizations.
-        pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * _TASK_PAUSE_FACTOR)
+        pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * _PAUSE_FACTOR)
         earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
-        idle_ms = 0 if listing.outdated_events else _TASK_IDLE_MS
+        idle_ms = 0 if listing.outdated_events else _REVIEW_INTERVAL_MS
         self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
         # Write only to save a changed state, or to release the lease that this review took.
         if review.heard != previous_state or review.earliest_ms > now_ms:

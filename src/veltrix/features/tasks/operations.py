@@ -38,8 +38,8 @@ from veltrix.ports.paging import hash_key_pages, rows_of
 from veltrix.ports.registration import Ports
 
 SEARCH_ALL_S: Final = 2.0  # the time budget of a search across events
-_SEARCH_ALL_EVENTS: Final = 20  # events in the response to that search
-_SEARCH_ALL_ORDERS: Final = 5  # orders per event in that response
+_FOUND_EVENTS_MAX: Final = 20
+_MATCHES_PER_EVENT_MAX: Final = 5
 
 _EVENT_PARAM: Final = QueryParam("event", "Leave out the tasks of other events", {"type": "string"})
 _SEARCH_PARAM: Final = QueryParam(
@@ -168,13 +168,13 @@ class TaskOperations:
                 continue
             event = view.event
             sort_keys[event_id] = f"{event.spec.planned_start} {event_id}"
-            is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= _SEARCH_ALL_EVENTS
+            is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= _FOUND_EVENTS_MAX
             # The limits do not apply to the first event, so that the search always advances.
             if not is_complete or (is_limit_reached and event_id != events[0]):
                 result.next_cursor = encode_cursor("search", key.organizer, sort_keys[event_id])
                 break
             invited = await self._matching_invitations(event, text) if event_id in inviting_events else []
-            if (orders := await self._orders(ids[:_SEARCH_ALL_ORDERS])) or invited:
+            if (orders := await self._orders(ids[:_MATCHES_PER_EVENT_MAX])) or invited:
                 label = event_label(event.spec, self._formatter(request))
                 is_cancelled = event.status is EventStatus.CANCELLED
                 result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited, is_cancelled))
@@ -211,7 +211,7 @@ class TaskOperations:
                 guests = guests or await self.people.guest_list(event.id)
                 if (answer := answer_of(invitation, guests)) is not InvitationAnswer.YES:
                     matches.append(FoundInvitation(invitation.name, invitation.email, answer))
-                    if len(matches) == _SEARCH_ALL_ORDERS:
+                    if len(matches) == _MATCHES_PER_EVENT_MAX:
                         return matches
         return matches
 

@@ -56,7 +56,8 @@ from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import NotificationPorts, Ports
 
-_BEACON_RELAY_TASK_MS: Final = 30_000  # after closing, waiting for a relay becomes a task
+_BEACON_RELAY_TASK_MS: Final = 30_000
+"""How long a closed draw may wait for a beacon relay before a task reports that no relay is available."""
 
 _STALLED_PAGES: Final = {
     WorkKind.PAYMENT: "/payments/online",
@@ -263,7 +264,7 @@ class OrganizationTaskFinder:
                 yield Task(TaskKind.NO_VAT, event.id)
 
     def _sale_tasks(self, view: EventView) -> Iterator[Task]:
-        """Yield the tasks for problems with an event's ticket sale or draw (ticket lottery)."""
+        """Yield the tasks for problems with an event's ticket sale or draw."""
         event = view.event
         spec = view.event.spec
         now_ms = self.ports.clock.now_ms()

@@ -34,10 +34,10 @@ from veltrix.ports.paging import find_events
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 
-_TASK_EVENTS_FOLLOWED_MAX: Final = 100_000  # events whose last fact a process remembers
-_TASK_REQUEST_S: Final = 0.3  # the time budget for recounting changed events in a request
-_TASK_REVIEW_S: Final = 5.0  # the same for a review in the background
-_TASK_QUIET_MS: Final = 2_000  # how long an event must be unchanged before a review counts it
+_TRACKED_EVENTS_MAX: Final = 100_000  # the most events whose last fact a process remembers
+_REQUEST_BUDGET_S: Final = 0.3  # the time budget for recomputing snapshots during a request
+_REVIEW_BUDGET_S: Final = 5.0  # the time budget for recomputing snapshots during a background review
+_QUIET_MS: Final = 2_000  # how long an event must be unchanged before a review recomputes its snapshot
 
 _SNAPSHOT_RECORD_ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
 """The id of the snapshot record. It depends on the task kinds, so releases do not share incompatible data."""
@@ -70,7 +70,7 @@ class TaskListing(NamedTuple):
     snapshots: dict[str, Snapshot]
     outdated_events: set[str]
     has_all_events: bool
-    """False while past events with tasks may be missing, as after an update."""
+    """False while past events with tasks may be missing, as after an upgrade."""
 
 
 def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
@@ -126,7 +126,7 @@ class TaskList:
 
         At the size limit, forget all earlier facts and treat them as lost.
         """
-        if len(self._last_facts) >= _TASK_EVENTS_FOLLOWED_MAX:
+        if len(self._last_facts) >= _TRACKED_EVENTS_MAX:
             self._last_facts.clear()
             self.note_lost_facts()
         self._last_facts[numbered.fact.event] = numbered.offset, numbered.log_time_ms
@@ -154,10 +154,10 @@ class TaskList:
         """List all of an organizer's tasks while an HTTP request waits.
 
         Changed events and events with polled tasks are refreshed, oldest snapshot first, until
-        `_TASK_REQUEST_S` has passed.
+        `_REQUEST_BUDGET_S` has passed.
         """
         views, stored, has_all_events = await self._load_watched(organizer)
-        deadline_s = self._clock.monotonic_s() + _TASK_REQUEST_S
+        deadline_s = self._clock.monotonic_s() + _REQUEST_BUDGET_S
         new_snapshots = {}
         for view in sorted(views, key=lambda view: stored.get(view.event.id, _EMPTY_SNAPSHOT).counted_ms):
             old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
@@ -179,7 +179,7 @@ class TaskList:
         for view in sorted(views, key=lambda view: view.event.status not in UPCOMING):
             old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
             began_s = self._clock.monotonic_s()
-            recompute = elapsed_s < _TASK_REVIEW_S and self._should_recompute(view, old)
+            recompute = elapsed_s < _REVIEW_BUDGET_S and self._should_recompute(view, old)
             if (new := await self._refresh(view, old, recompute=recompute)) != old:
                 new_snapshots[view.event.id] = new
             if recompute:
@@ -207,7 +207,7 @@ class TaskList:
         if self._is_outdated(view, snapshot):
             _, changed_ms = self._last_facts.get(view.event.id, (-1, 0))
             since_ms = self._deferred_since_ms.pop(view.event.id, now_ms)
-            if now_ms - changed_ms < _TASK_QUIET_MS and now_ms - since_ms < limits.TASK_PAUSE_MAX_MS:
+            if now_ms - changed_ms < _QUIET_MS and now_ms - since_ms < limits.TASK_PAUSE_MAX_MS:
                 self._deferred_since_ms[view.event.id] = since_ms
                 return False
             return True
@@ -215,6 +215,7 @@ class TaskList:
         return False
 
     async def _refresh(self, view: EventView, snapshot: Snapshot, *, recompute: bool) -> Snapshot:
+        """Return the snapshot with newly polled tasks. With `recompute`, update its other values too."""
         await asyncio.sleep(0)  # yield to other requests, since some stores never suspend
         now_ms = self._clock.now_ms()
         if view.event.status is EventStatus.DRAFT:

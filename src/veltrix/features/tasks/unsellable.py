@@ -56,17 +56,22 @@ def oversized_ticket_types(spec: EventSpec) -> int:
 
 
 def unbookable_rooms(spec: EventSpec) -> int:
-    """Count the rows of private slots whose smallest group no order can reach."""
+    """Count the rows of private slots whose minimum group size is more than one order can book."""
     count = 0
     for row in spec.slot_rows:
-        kinds = [kind for kind in spec.ticket_types if kind.key in row.ticket_types]
+        ticket_types = [
+            ticket_type for ticket_type in spec.ticket_types if ticket_type.key in row.ticket_types
+        ]
         if row.min_people > 1 and len(row.closed) < row.count:
-            most = min(row.capacity, spec.tickets_per_registration, spec.tickets_per_person or row.capacity)
-            sizes = {0}
-            for size in range(1, min(most, _ticket_limit(spec, kinds)) + 1):
-                if any(size - kind.admits in sizes for kind in kinds):
-                    sizes.add(size)
-            count += max(sizes) < row.min_people
+            largest_party = min(
+                row.capacity, spec.tickets_per_registration, spec.tickets_per_person or row.capacity
+            )
+            # Collect the party sizes that some combination of tickets adds up to.
+            reachable_sizes = {0}
+            for size in range(1, min(largest_party, _ticket_limit(spec, ticket_types)) + 1):
+                if any(size - ticket_type.admits in reachable_sizes for ticket_type in ticket_types):
+                    reachable_sizes.add(size)
+            count += max(reachable_sizes) < row.min_people
     return count
 
 

@@ -21,10 +21,10 @@ class WatchedEvents:
     restores: RestoreStore
 
     async def find(self, organizer: str, with_tasks: Collection[str]) -> tuple[list[EventView], bool]:
-        """Return the events by id, and whether the list is complete.
+        """Return the watched events, sorted by id, and whether the list is complete.
 
-        It has the upcoming events, those that have just ended, those whose orders need attention, and the
-        events `with_tasks` that are already known.
+        The list has the upcoming events, those that have just ended, and those whose orders need attention.
+        `with_tasks` adds the ids of events that are already known to have tasks.
         """
         queries, now_ms = self.ports.queries, self.ports.clock.now_ms()
         needing_attention, is_complete = await self.orders.events_needing_attention(organizer)

@@ -32,7 +32,7 @@ def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: st
     event = view.event if view else None
     subject = ""
     if event and task.event:
-        # The task about a postponement says so in its text.
+        # The text of a `POSTPONED` task mentions the postponement, so its label shows the former date.
         spec = event.spec.remainder().as_planned() if task.kind is TaskKind.POSTPONED else event.spec
         subject = event_label(spec, fmt)
     # Mention the deadline (0 means none). If it is just the event's start, mention it only when it is near.

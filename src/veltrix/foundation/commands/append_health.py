@@ -12,8 +12,10 @@ from typing import Final
 
 from veltrix.ports.system import Clock
 
-APPENDS_FAIL_S: Final = 10.0  # longer than Kafka needs to replace a leader
+APPENDS_FAIL_S: Final = 10.0
+"""How long appends must fail before the process is unready. Kafka replaces a leader in less time."""
 APPENDS_RETRY_S: Final = 15.0
+"""How long a failed append counts as recent."""
 
 
 @dataclass(slots=True)

@@ -47,6 +47,8 @@ class ConsistentReads:
         await self._wait_for_barrier()
         head = await self._queries.head(partition_of(entity_id))  # first, so that `read` sees its commits
         result = await read()
+        # An id contains its time of creation. If the ledger has not passed that time and commands are still
+        # undecided, one of them may create the entity.
         if result is None and head is not None and 0 < head.log_time_ms <= created_ms_of(entity_id):
             _, end_offset = await self._log.bounds(head.partition)
             if head.next_offset < end_offset:

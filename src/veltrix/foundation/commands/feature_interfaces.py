@@ -60,12 +60,12 @@ class RefundAccounts(Protocol):
     """Implemented by `payments.bank.refund_account_store.RefundAccountStore`."""
 
     async def other_accounts(self, organizer: str, registration: Registration) -> list[OtherRefundAccount]:
-        """Return those that were entered for the present holder, or for a previous one who is not erased."""
+        """Return the accounts entered for the current holder, or for a previous holder who is not erased."""
 
     async def copy_to_rebooking(
         self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
     ) -> None:
-        """Keep the accounts when tickets move to a registration for another date."""
+        """Keep the refund accounts when tickets move to a registration for another date."""
 
 
 class OnlineSales(Protocol):
@@ -98,7 +98,7 @@ class InvitationNumbers(Protocol):
     """Implemented by `invitations.store.InvitationStore`."""
 
     async def last_number(self, organizer: str, event: str) -> int:
-        """Return the greatest number that was ever given out; 0 if nobody was invited."""
+        """Return the event's highest invitation number so far; 0 if nobody was invited."""
 
 
 class EventRecords(Protocol):

@@ -54,8 +54,10 @@ _RETRY_AFTER_HALT_S: Final = 30
 _RETRY_AFTER_MAX_S: Final = 30
 _RETRY_AFTER_UPGRADE_S: Final = 60
 _ADOPTION_POLL_S: Final = 0.1
-_UNKNOWN_APPEND_WAIT_S: Final = 0.5  # for a reply that shows that a timed-out append has succeeded
-RULES_ADOPTION_WAIT_S: Final = 5.0  # enough for a new partition, but not for an upgrade
+_UNKNOWN_APPEND_WAIT_S: Final = 0.5
+"""How long to wait after a timed-out append for a reply, which would prove that the append succeeded."""
+RULES_ADOPTION_WAIT_S: Final = 5.0
+"""How long to wait for a partition to adopt a rules version: enough for a new partition, not an upgrade."""
 _NO_WAITERS: Final[DeadlineGroup] = {}
 """A placeholder for a request that does not wait. It stays empty."""
 _REPEATED_COMMAND_OUTCOMES: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})

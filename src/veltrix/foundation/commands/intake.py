@@ -4,8 +4,8 @@ If 5,000 registrations all started in one iteration of the asyncio event loop (a
 answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
 
 Priorities apply only to requests that have waited less than `INTAKE_WAIT_MAX_S`. Overdue requests
-start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step. Only new visitors can be deferred
-instead: each admitted visitor sends further requests, and a process cannot answer any number of them in time.
+start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step. New visitors are the exception:
+they can be deferred, that is, asked to come back later, because each admitted visitor sends further requests.
 """
 
 from __future__ import annotations
@@ -36,13 +36,16 @@ _STEPS_YIELDED_MAX: Final = 12
 This is about twice the number of steps needed to serve the result pages of one step's registrations.
 """
 OVERDUE_PER_STEP: Final = 100
-"""Bounds the length of a step, because running requests need several steps for each database query."""
+"""The most overdue requests that a queue releases in one step.
+
+Steps must stay short, because running requests need several steps for each database query.
+"""
 _DEFERRALS_PER_STEP: Final = 500  # a static page costs about a fifth of a rendered one
 _RETURNS_PER_S: Final = 200
 """How many deferred visitors return in a second: about the visits that a process with half a core serves."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
-INTAKE_WAIT_MAX_S: Final = 10.0  # then a queued request starts, whatever its priority
+INTAKE_WAIT_MAX_S: Final = 10.0  # after this wait, a queued request starts whatever its priority
 
 
 class Stage(IntEnum):
@@ -100,7 +103,7 @@ class _Queue:
 
     @property
     def is_congested(self) -> bool:
-        """Whether a request has waited for half of the limit."""
+        """Whether a request has waited for half of `wait_max_s`."""
         return self._count_older_than(self._wait_max_s / 2) > 0
 
     async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> bool:
@@ -174,8 +177,8 @@ class _Queue:
 class _ArrivalQueue(_Queue):
     """The queue of new visitors, which admits only as many as the queues in `yields_to` can take.
 
-    After half of the limit, a visitor starts unless one of those queues is congested. At the limit, the
-    visitor is deferred.
+    After half of `wait_max_s`, a visitor starts unless one of those queues is congested. After the full
+    `wait_max_s`, the visitor is deferred.
     """
 
     def _release(self) -> None:
@@ -227,7 +230,7 @@ class Intake:
         return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
 
     def schedule_return(self) -> int:
-        """Return the seconds after which a deferred visitor should return: behind those deferred earlier."""
+        """Return in how many seconds a deferred visitor should come back, after those deferred earlier."""
         now_s = asyncio.get_running_loop().time()
         pause_s = min(max(self._last_return_s - now_s, 0) + 1 / _RETURNS_PER_S, limits.PAGE_RETRY_MAX_S)
         self._last_return_s = now_s + pause_s

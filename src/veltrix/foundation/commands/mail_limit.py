@@ -405,7 +405,7 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
     These are the person who registered and the guest named on the changed ticket.
     """
     command = envelope.body
-    # The envelope has one if the request came through a single ticket's link.
+    # The envelope has a ticket number if the request came through a single ticket's link.
     changed_number = envelope.ticket_number or getattr(command, "ticket_number", None)
     # A change to an add-on also concerns the guest of the ticket that it belongs to.
     ticket_numbers = {changed_number} | {

@@ -269,7 +269,7 @@ class OffsetPoller:
         self._seen_offsets = [-1] * len(progress)
 
     async def run(self) -> None:
-        """Poll until cancelled. A backoff would keep requests waiting after an outage."""
+        """Poll until cancelled. There is no backoff, which would keep requests waiting after an outage."""
         polled_s = self._clock.monotonic_s()
         failure_log = _log.backoff("heads_not_read", _POLL_INTERVAL_S, _POLL_INTERVAL_S)
         while True:
@@ -278,7 +278,7 @@ class OffsetPoller:
                 if self._is_any_awaited() or self._clock.monotonic_s() - polled_s >= _IDLE_POLL_S:
                     polled_s = self._clock.monotonic_s()
                     for head in await self._queries.heads():
-                        if head.partition < len(self._progress):  # others were added since the start
+                        if head.partition < len(self._progress):  # skip partitions added since startup
                             self._on_head(head)
                 failure_log.record_success()
             except PortError as error:

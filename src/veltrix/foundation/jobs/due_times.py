@@ -10,8 +10,10 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 
-JOB_POLL_S: Final = 1.0  # between a process's queries for the due times of all its workers
-WORK_SLEEP_MAX_S: Final = 60.0  # then a worker looks for due records even if nothing has woken it
+JOB_POLL_S: Final = 1.0
+"""The interval at which a process queries the due times of all its workers."""
+WORK_SLEEP_MAX_S: Final = 60.0
+"""After this time, a worker looks for due records even if nothing has woken it."""
 
 
 class DueTimes:
@@ -21,6 +23,7 @@ class DueTimes:
         self._documents = documents
         self._clock = clock
         self._sleepers: dict[asyncio.Event, str] = {}
+        """The wake-up event of each sleeping worker, with the kind of record that the worker handles."""
         self.idle_ms: dict[str, int] = {}
         """When each kind was last seen to have no due record."""
 
@@ -46,7 +49,7 @@ class DueTimes:
         kinds = sorted({*sleepers.values()})
         try:
             due_ms = await self._documents.next_due(kinds)
-        except PortError:  # each worker tries for itself, and logs its failure
+        except PortError:  # wake all workers, so that each runs its own query and logs the failure
             due_ms = dict.fromkeys(kinds, now_ms)
         for wake, kind in sleepers.items():
             if kind in due_ms and due_ms[kind] <= now_ms:

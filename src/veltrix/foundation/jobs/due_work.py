@@ -31,9 +31,11 @@ from veltrix.ports.system import Clock, Entropy
 
 _log = get_logger("registration")
 
-_WORK_GATHER_S: Final = 0.1  # while all workers are busy, those that finish within this time claim together
-_RETRY_OFFER_EVERY: Final = 8  # failures of stalled work between two offers to other processes
-_RETRY_OFFERS_MAX: Final = 100  # open offers of one process
+_WORK_GATHER_S: Final = 0.1
+"""The pause while all slots are busy, so that one query refills all the slots that become free meanwhile."""
+_RETRY_OFFER_EVERY: Final = 8
+"""Stalled work is offered to other processes after this many failures. See `Retries`."""
+_RETRY_OFFERS_MAX: Final = 100  # the most offers that one process has open at a time
 _T = TypeVar("_T")
 _Step = Callable[[Record[_T]], Awaitable[Record[_T] | None]]
 _DOUBLINGS_MAX: Final = 16
@@ -238,7 +240,7 @@ class DueWork(Generic[_T]):
         return await asyncio.shield(claim) is not None
 
     async def _work_now(self, due: Record[_T], claim: Awaitable[Record[_T] | None], step: _Step[_T]) -> None:
-        """Like any request that finishes work, this leaves earlier failures for `Stalls` to remove."""
+        """Run the step for `start_now`. Success does not clear earlier failures; `Stalls` removes them."""
         if record := await claim:
             await self._try_step(record, due.document, step)
         del self._running[_key(due)]
@@ -339,7 +341,8 @@ class DueWork(Generic[_T]):
         due_ms = await self._retries.record_failure(self._failure_kind_of(latest.value), unclaimed, error)
         is_unchanged = latest.document.version == record.document.version
         now_ms = self._clock.now_ms()
-        # If the step has saved a due time, a retry only postpones it, but an offer also ends a lease.
+        # The failed step may have saved a due time of its own. An ordinary retry replaces that time only with
+        # a later one. An offer to other processes replaces it if the record is due or leased.
         is_offer = due_ms <= now_ms
         is_replaceable = is_due_or_leased(latest, now_ms) if is_offer else latest.document.due_ms < due_ms
         if is_unchanged or (latest.document.due_ms > 0 and is_replaceable):

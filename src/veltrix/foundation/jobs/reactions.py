@@ -1,7 +1,7 @@
 """Makes sure that the work which follows from a fact happens, such as the refund after a cancellation.
 
-Each `Reaction` reads the facts from its own stored cursors, so a slow one delays no other. What it cannot
-handle at once is stored as a `Backlog`, and the cursor moves on. `Backlogs` works these off.
+Each `Reaction` reads the facts from its own stored cursors, so a slow one delays no other. Facts that a
+reaction cannot handle at once are stored as a `Backlog`, and the cursor moves on. `Backlogs` retries them.
 """
 
 from __future__ import annotations
@@ -52,8 +52,8 @@ class ReactionName(StrEnum):
 class Backlog(msgspec.Struct):
     """Facts that cursors have passed, and that still need their reactions.
 
-    With a `reaction`, it is the one fact after `after_seq`, on which that reaction has failed. Otherwise it
-    is the partition's history from there on, for all reactions.
+    If `reaction` is set, the backlog is the one fact after `after_seq`, on which that reaction has failed.
+    Otherwise it is a history: all of the partition's facts after `after_seq`, for all reactions.
     """
 
     partition: int
@@ -89,7 +89,7 @@ class ReactionStore:
         return (previous or Cursor()) == old
 
     async def add_backlog(self, backlog: Backlog, organizer: str = _NO_ORGANIZER, event: str = "") -> None:
-        """Store a backlog that is due now. A history that is being worked off begins again."""
+        """Store a backlog that is due now. If the same history is already being read, it starts over."""
         now_ms = self.ports.clock.now_ms()
         record_id = f"{backlog.reaction or 'history'}/{backlog.partition}/{backlog.after_seq + 1}"
         await self.backlogs.update(
@@ -154,7 +154,11 @@ class Reaction(FactReader[_Subject]):
         }
 
     async def _page_after(self, partition: int, seq: int) -> tuple[list[NumberedFact], NumberedFact]:
-        """Leave a long history to a backlog, so that new facts do not wait for it after an update."""
+        """Return the next facts, and the fact to which the cursor moves.
+
+        If a reaction starts from the beginning, as after an upgrade, a long history is skipped and stored as
+        a backlog, so that new facts do not wait for it.
+        """
         if not seq and (last_seq := await self._last_seq(partition)) > limits.READER_PAGE_FACTS:
             _, last = await super()._page_after(partition, last_seq - 1)
             await self._records.add_backlog(Backlog(partition))
@@ -215,7 +219,7 @@ async def _require_durable(queries: Queries, fact: NumberedFact) -> None:
     """Make sure that later reads show the effects of a fact.
 
     A failover can take back a commit that was readable. Its command is decided again, but perhaps only after
-    the reaction has looked.
+    the reaction has read the state.
     """
     await queries.sync_reads()
     if not await is_in_ledger(queries, fact.partition, cursor_at(fact)):

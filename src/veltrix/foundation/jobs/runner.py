@@ -52,13 +52,13 @@ from veltrix.ports.system import Clock, Entropy
 _log = get_logger("registration")
 
 _JOBS_AT_ONCE: Final = 2
-_JOB_TIME_SLICE_S: Final = 20.0  # after that, the next organizer has a turn
+_JOB_TIME_SLICE_S: Final = 20.0  # how long a job runs before the next organizer has a turn
 _JOB_CLOSE_S: Final = 2.0  # how long a stopping process waits for its running steps
-_JOB_TURNS_MAX: Final = 500  # organizers whose turns a process remembers
+_JOB_TURNS_MAX: Final = 500  # the most organizers whose turns a process remembers
 JOB_CRASHES_MAX: Final = 3  # process crashes during one step before the job backs off
 _JOB_REQUESTS_AT_ONCE: Final = 256
-_JOB_REQUESTS_UNDER_LOAD: Final = 4  # while people register
-_DOCUMENTS_EXPIRE_S: Final = 60.0
+_JOB_REQUESTS_UNDER_LOAD: Final = 4  # replaces `_JOB_REQUESTS_AT_ONCE` while users' requests are open
+_EXPIRY_INTERVAL_S: Final = 60.0
 
 JOB_ID_PREFIX: Final = "job_"
 KIND: Final = "job"
@@ -405,7 +405,8 @@ class JobRunner:
     async def close(self) -> None:
         """Cancel the running steps, and release their jobs to other processes.
 
-        Steps first get a moment to finish, because a repeated step neither counts nor audits what is done.
+        Steps first get a moment to finish, because a repeated step would not count or audit the items that
+        the cancelled step had already done.
         """
         self._closing = True
         if self._tasks:
@@ -468,15 +469,15 @@ class JobRunner:
                 self._tasks[job.claim] = task
 
     async def _due_in_turn(self) -> AsyncIterator[Record[Job]]:
-        """Yield due jobs while there is room: the oldest of an organizer who has not had a turn yet."""
+        """Yield due jobs while this process has room, each the oldest of an organizer awaiting a turn."""
         now_ms = self._clock.now_ms()
         due = list(await self._retries.due(self.records, now_ms, _DUE_BATCH))
-        may_hide_others = len(due) == _DUE_BATCH
+        is_batch_full = len(due) == _DUE_BATCH
         for _ in range(len(due)):
             if self._closing or len(self._tasks) >= _JOBS_AT_ONCE:
                 return
             waiting = [record for record in due if record.document.organizer not in self._served]
-            if may_hide_others and not waiting:
+            if is_batch_full and not waiting:
                 waiting += await self._retries.due(self.records, now_ms, 1, list(self._served))
             if not waiting:
                 self._served.clear()
@@ -587,7 +588,7 @@ class JobRunner:
 
     async def _schedule_retry(self, record: Record[Job], error: Exception) -> None:
         job = deepcopy(record.value)
-        job.problem, job.attempts = problem_code(error), 0  # or release 0.7.0 would fail it at 8 attempts
+        job.problem, job.attempts = problem_code(error), 0  # release 0.7.0 fails a job at 8 attempts
         due_ms = await self._retries.record_failure(WorkKind.JOB, record.document, error)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 
@@ -618,8 +619,8 @@ class JobRunner:
     async def _reload_if_claimed(self, record: Record[Job]) -> Record[Job] | None:
         """Reload the job after a write conflict; None if the job no longer runs under this claim.
 
-        A job that still does was changed by a stop request, or by a write of this process whose answer was
-        lost. Only the stored `stopping` distinguishes the two.
+        If the claim still holds, the conflict came from a stop request, or from a write of this process whose
+        response was lost. Only the stored `stopping` distinguishes the two.
         """
         current = await self.records.get(record.document.organizer, record.id)
         if current is None or current.value.status is not JobStatus.RUNNING:
@@ -642,7 +643,7 @@ class JobRunner:
     async def _delete_expired(self) -> None:
         """Periodically delete the expired documents of all kinds, not only jobs."""
         clock = self._clock
-        if clock.monotonic_s() < self._last_expiry_s + _DOCUMENTS_EXPIRE_S:
+        if clock.monotonic_s() < self._last_expiry_s + _EXPIRY_INTERVAL_S:
             return
         self._last_expiry_s = clock.monotonic_s()
         expired = _EXPIRY_BATCH

@@ -19,8 +19,9 @@ from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.system import Clock, Entropy
 
-_STALL_KEPT_S: Final = 30 * 24 * 3_600  # after the last failure; longer than a server is down
-_STALLS_READ_MAX: Final = 100  # of one kind
+_STALL_KEPT_S: Final = 30 * 24 * 3_600
+"""How long a `Failures` record is kept after the last failure. It must outlast any downtime."""
+_STALLS_READ_MAX: Final = 100  # the most items that are read for each kind of work
 
 OVERDUE: Final = "overdue"
 """The `problem` of work that is due but has not been attempted."""

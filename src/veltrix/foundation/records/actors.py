@@ -1,5 +1,8 @@
-"""Resolves the ids of actors (API keys, console members and door devices) to display names, for the audit log
-and other histories, and console sessions to their rights."""
+"""Resolves the ids of actors (API keys, console members and door devices) to display names.
+
+The audit log and other histories show these names. The module also finds the permissions of a console
+session.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ class DeviceDirectory(Protocol):
 
 
 class ActorDirectory:
-    """Names of keys, members and devices, and rights of sessions. Without a console there are no members."""
+    """Looks up actors. `members` is None if the service runs without the console."""
 
     def __init__(self, access: Access, members: MemberDirectory | None, devices: DeviceDirectory) -> None:
         self._access = access

@@ -138,9 +138,9 @@ class PassSaleSync:
         last_start = "" if is_endless else _last_start(series, now_ms)
         return await self._settings_of(organizer, occurrence_body, last_start, on_sale=on_sale)
 
-    async def _body_of(self, date: Event) -> dict[str, Any]:
+    async def _body_of(self, occurrence: Event) -> dict[str, Any]:
         # `hashes` holds the event's key, which decrypts the texts of its access codes.
-        return body_of_spec(date.spec, (await self._event_cache.find(date.id)).hashes)
+        return body_of_spec(occurrence.spec, (await self._event_cache.find(occurrence.id)).hashes)
 
     async def _settings_of(
         self, organizer: str, occurrence_body: Mapping[str, Any], last_start: str, *, on_sale: bool
@@ -173,7 +173,7 @@ class PassSaleSync:
             if not await self._should_resume(view.event, settings):
                 return
         elif view and _is_ending(view.event, self._clock.now_ms()):
-            return  # the reaction to the sale's end comes here again
+            return  # the reaction to the sale's end calls this method again
         elif _without_wording(settings) == _without_wording(series.pass_settings):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
@@ -186,8 +186,7 @@ class PassSaleSync:
         return await self.sync(context, context.params.series)
 
     async def sync(self, context: AnyJobContext, series_id: str) -> NextStep:
-        """Apply the new settings to the event. They are saved last, so that a retry after a crash misses
-        nothing."""
+        """Apply the new settings to the sale. Save them last, so that a crash loses no change."""
         series = (await self._store.find(context.organizer, series_id)).value
         new_settings = await self.current_settings(context.organizer, series)
         view = await self._queries.event(series.pass_event)
@@ -203,7 +202,7 @@ class PassSaleSync:
             membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
             options: dict[str, object] = {"full_refund_until": None}
-            # The VAT of a new term is no correction of the passes that were sold before the break.
+            # After a break in the sale, a new VAT rate must not apply to the passes that were already sold.
             had_break = not old_settings.on_sale and view.event.status is EventStatus.CLOSED
             if "categories" in patch and (had_break or await self._keeps_sold_vat(series)):
                 options["keep_sold_vat"] = True
@@ -226,6 +225,7 @@ class PassSaleSync:
         return Step.DONE
 
     async def _should_resume(self, sale: Event, settings: PassSaleSettings) -> bool:
+        """Whether an ended sale should reopen, because the series has a new occurrence on sale."""
         # An occurrence still counts as upcoming in the minute of its start, in which the sale ends.
         has_time_left = not settings.last or settings.last > local_time(
             self._clock.now_ms(), sale.spec.time_zone
@@ -238,6 +238,7 @@ class PassSaleSync:
         )
 
     async def can_resume(self, sale: Event) -> bool:
+        """Whether the sale's rules version allows an ended sale to resume."""
         return await self._commands.has_fix(await self._event_cache.find(sale.id), Fix.PASSES_OUTLAST_BREAKS)
 
     async def resume(self, sale: Event, series_id: str, settings: PassSaleSettings) -> None:
@@ -259,18 +260,18 @@ class PassSaleSync:
             raise Problem(refusal)
 
     async def _settings_at_end(self, sale: Event, series: Series) -> PassSaleSettings | None:
-        """Return what an ended sale has inherited.
+        """Return the settings that an ended sale really inherited.
 
-        Release 1.1.0 counted later changes as synced although the sale refused them. The last regular date
-        of such a sale still has the settings of that time.
+        Release 1.1.0 recorded later changes as synced although the ended sale refused them. For such a sale,
+        the settings are read from the last unedited occurrence that started by the sale's end.
         """
         if await self._store.pass_sales.ended_before_update(sale):
-            for date in reversed(series.dates):
-                was_served = date.event and date.starts <= sale.spec.ends_local
-                view = await self._queries.event(date.event) if was_served else None
-                if view and not is_manually_edited(date, view):
+            for occurrence in reversed(series.dates):
+                starts_during_sale = occurrence.event and occurrence.starts <= sale.spec.ends_local
+                view = await self._queries.event(occurrence.event) if starts_during_sale else None
+                if view and not is_manually_edited(occurrence, view):
                     body = await self._body_of(view.event)
-                    return await self._settings_of(sale.organizer, body, date.starts, on_sale=False)
+                    return await self._settings_of(sale.organizer, body, occurrence.starts, on_sale=False)
         return series.pass_settings
 
     async def _submit(self, sale: CachedEvent, command: CloseEvent | ChangeEvent) -> Refusal | None:
@@ -344,6 +345,7 @@ class PassSaleSync:
 
 
 def _is_ending(sale: Event, now_ms: int) -> bool:
+    """Whether the sale's end has passed, but its status does not say so yet."""
     return sale.status in (EventStatus.OPEN, EventStatus.CLOSED) and sale.spec.has_ended(now_ms)
 
 
@@ -352,7 +354,7 @@ def _command_name(kind: type[Command], version: int) -> str:
 
 
 def is_pause(sale: Event, command_id: str) -> bool:
-    """Whether the command that led to this version of the sale has closed it for lack of dates."""
+    """Whether the sale's latest change, made by `command_id`, was a sync closing it for lack of dates."""
     return command_id == named_command_id(sale, KIND, _command_name(CloseEvent, sale.version - 1))
 
 

@@ -5,11 +5,11 @@ registrations at two different events, so no single command can change both. Ins
 
 1. A `Visit` is stored to track the progress.
 2. One command deducts the visit from the pass, which leaves nine.
-3. Another command requests the seat.
-4. If the seat is refused, or later cancelled in time, a third command returns the visit to the pass.
+3. Another command requests the ticket.
+4. If the ticket is refused, or later cancelled in time, a third command returns the visit to the pass.
 
 The HTTP request normally runs these steps. Each step is idempotent, so a background worker can finish them
-after a crash. A reaction has booked visits checked again after each fact that concerns them.
+after a crash. Whenever a fact concerns a booked visit, a reaction schedules another check of that visit.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ _RETRY_MS: Final = 2_000
 _LEASE_MS: Final = 30_000
 """How long a new visit is left to its HTTP request before the background worker takes over."""
 _POLL_MS: Final = 3 * 3_600_000
-"""How often a visit is checked whose ticket was rebooked, because no fact then names the visit."""
+"""The interval between checks of a visit whose ticket was rebooked. Facts no longer name such a visit."""
 _RECHECK_MS: Final = 60_000
 
 
@@ -119,11 +119,11 @@ class Visit(msgspec.Struct):
     booked_start_ms: int = msgspec.field(name="starts_ms")
     """The start at the time of the request, for which the pass must be valid."""
     command: str
-    """The id of the command that requests the seat."""
+    """The id of the command that requests the ticket."""
     registration: str = ""
-    """The id of the registration for the occurrence; empty until the seat is booked."""
+    """The id of the registration for the occurrence; empty until the ticket is booked."""
     refusal: str = ""
-    """The error code, if no seat was booked."""
+    """The error code, if no ticket was booked."""
     stage: VisitStage = VisitStage.TAKING
     actor: Actor = Actor.REGISTRANT
     holder: int = 1
@@ -220,11 +220,11 @@ class PassVisits:
         occurrence: CachedEvent,
         choice: VisitIn,
     ) -> Record[Visit]:
-        """Store a visit, unless it exists. Raises `Problem` if its seat could not be requested."""
+        """Store a visit, unless it exists. Raises `Problem` if its ticket could not be requested."""
         event = occurrence.event
         now_ms = self._clock.now_ms()
-        seat_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
-        command = self._submitter.command_id(seat_request, occurrence)
+        ticket_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
+        command = self._submitter.command_id(ticket_request, occurrence)
         visit = Visit(
             pass_id=visit_pass.id,
             sale=visit_pass.event,
@@ -307,21 +307,22 @@ class PassVisits:
     async def build_withdrawal(self, sale: CachedEvent, visit_pass: Registration) -> Withdraw:
         """Build the command that withdraws from the purchase of a pass, whose past visits are not refunded.
 
-        The pass records neither check-ins nor moved dates, so the command names these visits.
+        The pass knows only each visit's booked start. The command therefore lists the exceptions: visits that
+        took place before that start, and visits that are still upcoming after it.
         """
         now_ms = self._clock.now_ms()
-        held, due = set[str](), set[str]()
+        took_place, booked_start_passed = set[str](), set[str]()
         for record in await self.used_visits(sale.event.organizer, visit_pass):
             ticket = (
                 await self._current_ticket(record.value) if record.value.stage is VisitStage.BOOKED else None
             )
-            date = await self._load_occurrence(ticket.event if ticket else record.value.date)
-            if (ticket and ticket.checked_in()) or (date and date.event.spec.has_begun(now_ms)):
-                held.add(record.id)
+            occurrence = await self._load_occurrence(ticket.event if ticket else record.value.date)
+            if (ticket and ticket.checked_in()) or (occurrence and occurrence.event.spec.has_begun(now_ms)):
+                took_place.add(record.id)
             if record.value.booked_start_ms <= now_ms:
-                due.add(record.id)
-        command = Withdraw(visit_pass.id, tuple(sorted(held - due)) or UNSET)
-        exact = replace(command, upcoming=tuple(sorted(due - held)) or UNSET)
+                booked_start_passed.add(record.id)
+        command = Withdraw(visit_pass.id, tuple(sorted(took_place - booked_start_passed)) or UNSET)
+        exact = replace(command, upcoming=tuple(sorted(booked_start_passed - took_place)) or UNSET)
         return exact if await self._commands.can_decide(sale, exact) else command
 
     async def advance(self, record: Record[Visit]) -> Record[Visit]:
@@ -348,7 +349,7 @@ class PassVisits:
         self.work.wake()
 
     async def _deduct_and_book(self, record: Record[Visit], visit: Visit) -> int:
-        """Deduct the visit and request the seat, crediting the visit back after a refusal.
+        """Deduct the visit and request the ticket, crediting the visit back after a refusal.
 
         Return the next due time, or 0.
         """
@@ -381,8 +382,8 @@ class PassVisits:
     async def _are_durable(self, *decisions: Decision | None) -> bool:
         """Whether later reads will show what these decisions did.
 
-        A failover can take back a decision that was answered. Until it is made again, a deducted visit looks
-        as if it had been returned, and a booked seat as if it had been deleted.
+        A failover can undo a decision that was already reported. Until the command is decided again, a
+        deducted visit looks as if it had been returned, and a booked ticket as if it had been deleted.
         """
         await self._queries.sync_reads()
         return all([await self._queries.decision(decision.command) for decision in decisions if decision])
@@ -423,7 +424,10 @@ class PassVisits:
         return ends_ms if ticket.event == visit.date else min(now_ms + _POLL_MS, ends_ms)
 
     async def _usable_until_ms(self, cancelled: Event) -> int:
-        """Return how long the visit of a cancelled date stays usable: some weeks, and for the next date."""
+        """Return the time until which the visit of a cancelled occurrence stays usable.
+
+        That is `PASS_EXTENSION_DAYS` after the missed start, or the next occurrence's start if that is later.
+        """
         membership = cancelled.spec.series
         series = await self._series.get_cached(cancelled.organizer, membership.id) if membership else None
         missed_ms = max(self._clock.now_ms(), known_or(cancelled.spec.starts_ms(), 0))
@@ -518,7 +522,7 @@ class PassVisits:
             return None
 
     async def _obtain_seat_decision(self, record: Record[Visit], occurrence: CachedEvent) -> Decision | None:
-        """Request the seat if necessary, and return the decision, or None if it is still pending."""
+        """Request the ticket if necessary, and return the decision, or None if it is still pending."""
         decided = await self._queries.decision(record.value.command)
         if decided is None:
             await self._request_seat(record, occurrence)
@@ -526,7 +530,7 @@ class PassVisits:
         return None if decided is None else decided[0]
 
     async def _request_seat(self, record: Record[Visit], occurrence: CachedEvent) -> None:
-        """Submit the seat request.
+        """Submit the ticket request.
 
         If it is no longer valid, use up its command id so that it can never succeed.
         """
@@ -544,7 +548,7 @@ class PassVisits:
     async def _envelope_if_still_valid(
         self, record: Record[Visit], occurrence: CachedEvent
     ) -> Envelope | None:
-        """Build the seat request.
+        """Build the ticket request.
 
         Return None if the pass has since been cancelled or transferred, or its holder erased.
         """
@@ -617,9 +621,8 @@ def _subjects_of(numbered: NumberedFact) -> tuple[str, ...] | None:
         # A check-in keeps a ticket valid although its pass is cancelled.
         may_end = registration.status not in ACTIVE or fact.kind is FactKind.TICKET_CHECK_IN_UNDONE
         return (registration.visit.id,) if may_end else None
-    if (
-        registration.pass_state
-    ):  # if the pass has ended, the tickets that it paid for may have to be cancelled
+    # If the pass has ended, the tickets that it paid for may have to be cancelled.
+    if registration.pass_state:
         return None if fact.reason == VISIT_USED else pass_ids(registration)
     if fact.kind is FactKind.REGISTRATION_CANCELLED and not registration.has_price():
         return (fact.event,)  # see `_is_cancelled_after_transfer`
@@ -627,7 +630,10 @@ def _subjects_of(numbered: NumberedFact) -> tuple[str, ...] | None:
 
 
 def _if_watched(record: Record[Visit]) -> Visit | None:
-    """Return a visit that is booked and not over. One that is being booked is checked afterwards anyway."""
+    """Return the visit if it is booked and still gets checks, and otherwise None.
+
+    A visit that is still being booked is checked afterwards anyway.
+    """
     return record.value if record.value.stage is VisitStage.BOOKED and record.document.due_ms else None
 
 

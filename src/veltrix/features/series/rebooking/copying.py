@@ -94,12 +94,17 @@ def copied_indexes(registration: Registration) -> list[int]:
 
 
 def _select(by_ticket: Sequence[T | None], indexes: Sequence[int]) -> list[T | None]:
+    """Return the values at these ticket indexes, or [] if none of these tickets has a value."""
     selected = [by_ticket[index] if index < len(by_ticket) else None for index in indexes]
     return selected if any(selected) else []
 
 
 def _copied_consents(person: Person, old: Registration, form: Form) -> Iterator[Consent]:
-    """Yield the consents with their original times. A key such as "photos.2" names a ticket's position."""
+    """Yield the consents with their original times.
+
+    A key such as "photos.2" is a consent for the second ticket. Such a consent gets the ticket's new
+    position, or is dropped if the ticket is not copied.
+    """
     new_positions = {str(index + 1): position for position, index in enumerate(copied_indexes(old), 1)}
     for consent in person.consents:
         dated = replace(consent, time=consent.time or format_timestamp(old.decided_ms))

@@ -96,7 +96,7 @@ class Departure(msgspec.Struct):
     confirm: bool
     """Whether to confirm the new registration even if it is not fully paid."""
     shared_deadline_ms: int | msgspec.UnsetType = UNSET
-    """See `JoinOccurrence`."""
+    """The old hold's deadline, if the new hold stays in a booking that awaits one bank transfer."""
 
 
 class RebookingProgress(msgspec.Struct, omit_defaults=True):
@@ -158,7 +158,7 @@ class RebookingJob:
         return await self._join(context, progress.departure, new)
 
     async def _without_kept_donations(self, old: Registration) -> Registration:
-        """Return the part of the order that moves."""
+        """Return the part of the order that moves: donations that the organizer keeps become inactive."""
         source = await self._event_cache.latest(old.event)
         kept = kept_donations(source.event, old)
         if not (kept and await self._gateway.has_rules(source.partition, Fix.DONATION_IS_NO_FEE.since)):

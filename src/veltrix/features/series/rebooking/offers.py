@@ -136,7 +136,8 @@ class Rebookings:
     ) -> list[EventView] | None:
         """The occurrences with room for the registration, at any entry time; None if it cannot be rebooked.
 
-        `target_id`, `month` (YYYY-MM) and a number of `searched` occurrences restrict the search.
+        `target_id` and `month` (YYYY-MM) restrict the search. At most `searched` occurrences are examined,
+        and at most `limit` are returned.
         """
         now_ms = self._ports.clock.now_ms()
         series = await self.series_if_allowed(registration, event, by_staff=by_staff)
@@ -155,7 +156,7 @@ class Rebookings:
             if occurrence.event and occurrence.event != event.id and target_id in (None, occurrence.event)
             if occurrence.starts.startswith(month)
         ][:searched]:
-            await asyncio.sleep(0)  # a file-based ledger never suspends
+            await asyncio.sleep(0)  # let other requests run, since reads from SQLite never suspend
             view = await self._ports.queries.event(occurrence.event)
             if (
                 view is not None
@@ -360,7 +361,7 @@ class Rebookings:
         for attempt in range(_ATTEMPTS_MAX):
             attempt_key = _attempt_key(job_key, attempt)
             if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
-                # An existing job must be restarted with its stored params (`Job.order`).
+                # An existing job must be restarted with its stored params.
                 existing_job = await self._jobs.records.get(
                     event.organizer, JobRunner.id_of(api_key, kind, event.id, attempt_key)
                 )
@@ -468,7 +469,7 @@ def has_room_for(
         or view.waiting
     ):
         return False
-    # Take each ticket from its capacities (pools) and its slot. A negative rest means that one is too small.
+    # Subtract each ticket from the free places of its pools and its slot. No count may become negative.
     free_by_key = {pool.key: pool.free for pool in view.pools}
     for ticket, type_key in zip(
         tickets, ticket_types_at(view, (ticket.ticket_type for ticket in tickets)), strict=True

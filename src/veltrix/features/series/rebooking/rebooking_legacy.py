@@ -167,9 +167,7 @@ class LegacyRebookingJob:
         claim = await replacements.claim(organizer, old, RebookingRecord(target_id))
 
         def amend_command(command: Register) -> Register:
-            """Keep a registration that will be confirmed on hold, by a booking id, until its money has
-            moved.
-            """
+            """If the registration will be confirmed, add a booking id, which holds it until it is paid."""
             if not context.progress.confirmed:
                 return command
             return replace(

@@ -211,9 +211,9 @@ class Replacements:
         """Return the start time from which refund deadlines count after a rebooking; None for the new start.
 
         Suppose that refunds end a week before the start. Somebody who moves tomorrow's ticket to next month
-        must not regain the refund, so the deadlines stay anchored to tomorrow. No anchor is needed if no
-        refund has expired, and an abandoned start is none. In a course (a series sold only as a whole), the
-        anchor is always the first occurrence.
+        must not regain the refund, so the deadlines stay anchored to tomorrow. There is no anchor if a full
+        refund is still possible, or if the old occurrence is cancelled or has no date. In a course (a series
+        sold only as a whole), the anchor is always the first occurrence.
         """
         if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
             return None
