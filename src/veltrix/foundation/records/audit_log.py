@@ -39,7 +39,7 @@ if TYPE_CHECKING:  # only needed for annotations
 _log = get_logger("registration")
 
 _AUDIT_DELAY_S: Final = 0.5
-AUDIT_WAITING_MAX: Final = 20_000  # changes that wait to be stored; more are lost
+AUDIT_WAITING_MAX: Final = 20_000  # the most buffered changes; beyond that, the oldest are dropped
 _Value = TypeVar("_Value")
 
 KIND: Final = "audit"
@@ -84,8 +84,8 @@ class AuditLogRecord(msgspec.Struct, omit_defaults=True):
     """One change. `by` is the id of a key or member, `name` its name at that time, and `target` what was
     changed.
 
-    `decision` is the partition and offset of a command. `pending`: it was not decided yet when the response
-    was sent.
+    `decision` is the partition and offset of the change's command. `pending` means that the command was still
+    undecided when the response was sent.
     """
 
     operation: str
@@ -175,7 +175,7 @@ class AuditLog:
         if isinstance(response, HttpResponse) and REPLAYED in response.headers:
             return  # a retry, which changed nothing
         value = response.value if isinstance(response, JsonResponse) else None
-        # One operation does both, so only its response shows that a check-in was undone.
+        # The same operation checks in and undoes a check-in, so only the response tells the two apart.
         if operation == CHECK_IN and isinstance(value, CheckedIn) and value.checked_in_at is None:
             operation = UNDO_CHECK_IN
         target, event = _target_and_event(value)
@@ -237,7 +237,7 @@ class AuditLog:
 
 def _target_and_event(value: object) -> tuple[str, str]:
     """Return the ids of the resource in a response and of its event; empty if the response has none."""
-    parts = _field(value, list, "parts")  # of a payment that was assigned to orders
+    parts = _field(value, list, "parts")  # a payment that was assigned to orders has a part for each
     resource = parts[0] if parts else _field(value, msgspec.Struct, *_RESOURCE_FIELDS) or value
     job_params = _field(resource, dict, "order") or {}
     target = _field(resource, str, "id", "registration") or ""
@@ -247,6 +247,6 @@ def _target_and_event(value: object) -> tuple[str, str]:
 
 
 def _field(value: object, type_: type[_Value], *names: str) -> _Value | None:
-    """Return the first of these fields that has the type."""
+    """Return the first of the attributes `names` of `value` that has the type `type_`, or None."""
     fields = (getattr(value, name, None) for name in names)
     return next((field for field in fields if isinstance(field, type_)), None)

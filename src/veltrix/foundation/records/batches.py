@@ -1,11 +1,11 @@
-"""Divides the decryption of many values."""
+"""Splits long lists into small batches, so that work such as decryption can pause between them."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, TypeVar
 
 T = TypeVar("T")
 _BATCH_SIZE: Final = 100
-"""Registrations decrypted without a pause: a few milliseconds of work."""
+"""Decrypting this many registrations takes a few milliseconds."""
 
 
 def small_batches(items: Sequence[T]) -> Iterator[Sequence[T]]:

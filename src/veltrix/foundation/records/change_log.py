@@ -22,7 +22,10 @@ class RecordChangeLog:
         self._clock = ports.clock
 
     async def append(self, key: str, change: RecordChange) -> None:
-        """Store a change, unless the log has its key. Times never decrease, even if clocks differ."""
+        """Store a change, unless one with the same `key` exists.
+
+        The times of the changes never decrease, even if the clocks of processes differ.
+        """
         organizer = change.data.organizer
         while True:  # each conflict means that another writer has finished
             last_ms, number = await self.last(organizer)
@@ -34,7 +37,10 @@ class RecordChangeLog:
                 return
 
     async def last(self, organizer: str, before: tuple[int, str] | None = None) -> tuple[int, int]:
-        """Return the time and number of the newest change, or of the newest before a position; else zeros."""
+        """Return the time and number of the newest change, or (0, 0) if there is none.
+
+        With `before`, a record's position, only earlier changes count.
+        """
         newest = await self._records.page(organizer, limit=1, before=before)
         return (newest[0].document.created_ms, int(newest[0].id)) if newest else (0, 0)
 

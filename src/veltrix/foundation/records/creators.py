@@ -1,4 +1,7 @@
-"""Remembers which member added an API key, a webhook endpoint or a member, which outlast a membership."""
+"""Remembers which team member created each API key, webhook endpoint or other member.
+
+These resources keep working after their creator has left the team.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,11 @@ from veltrix.ports.registration import Ports
 
 
 class Creators:
-    """Whatever a key creates belongs to the key's own creator, even after the key is revoked."""
+    """Stores each resource's creator and sponsors.
+
+    Whatever an API key creates is attributed to the member who created that key, even after the key is
+    revoked. Sponsors are the owners who could have acted in the creator's name, through sign-in links.
+    """
 
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._clock = ports.clock
@@ -32,11 +39,12 @@ class Creators:
         return caller.sponsors if caller.is_member else await self.sponsors(caller.organizer, caller.id)
 
     async def sponsors(self, organizer: str, resource_id: str) -> tuple[str, ...]:
-        """Return the owners who could have acted in the creator's name, with their sign-in links."""
+        """Return the sponsors that were recorded when the resource was created."""
         record = await self._sponsors.get(organizer, resource_id)
         return () if record is None else record.value
 
     async def add(self, caller: ApiKey, resource_id: str) -> None:
+        """Record the creator and sponsors of a resource that `caller` has just created."""
         now_ms = self._clock.now_ms()
         if sponsors := await self.sponsors_behind(caller):
             await self._sponsors.add(self._sponsors.new(caller.organizer, resource_id, sponsors, now_ms))

@@ -5,8 +5,8 @@ moves to 43. `run` does this in the background, and `catch_up` on demand. Publis
 save it from reading the ledger.
 
 Every registration process runs this code. To avoid duplicate work, only the process that last moved a cursor
-keeps writing; another takes over if facts are waiting and the cursor stalls. Two simultaneous writers are
-harmless, because the cursor moves by compare-and-swap.
+(the writer) handles further facts. Another process takes over if facts are waiting and the cursor stalls. Two
+simultaneous writers are harmless, because the cursor moves by compare-and-swap.
 """
 
 from __future__ import annotations
@@ -27,12 +27,17 @@ from veltrix.ports.ledger import PartitionHead
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
-READER_STANDBY_S: Final = 2.5  # how much longer facts wait in a process that leaves the work to another one
-READER_TAKEOVER_S: Final = 1.5  # a writer is replaced if facts wait so long and its cursor does not move
-_READER_POLL_S: Final = 0.05  # while a request waits for the writer
-READER_BUFFERED_FACTS_MAX: Final = 10_000  # relevant facts in memory; older ones are read from the ledger
-_READER_SKIPPED_FACTS_MAX: Final = 2_000  # irrelevant facts after which the cursor is saved
-REACTION_CURSOR_S: Final = 20.0  # a cursor that is behind the ledger for so long is moved
+READER_STANDBY_S: Final = 2.5
+"""The extra delay before a process that is not the writer looks at new facts."""
+READER_TAKEOVER_S: Final = 1.5
+"""Another process takes over if facts have waited this long and the writer has not moved the cursor."""
+_READER_POLL_S: Final = 0.05  # the polling interval while a request waits for the writer
+READER_BUFFERED_FACTS_MAX: Final = 10_000
+"""How many relevant facts are kept in memory. Older facts are read from the ledger."""
+_READER_SKIPPED_FACTS_MAX: Final = 2_000
+"""The cursor is saved after this many facts, even if none of them was relevant."""
+REACTION_CURSOR_S: Final = 20.0
+"""A cursor that has been behind the ledger for this long is moved."""
 
 _Subject = TypeVar("_Subject", bound=Hashable)
 
@@ -51,7 +56,7 @@ class _FactBuffer:
     def __init__(self) -> None:
         self.after_seq = 0
         self.head_seq = 0
-        """A fact that the ledger is known to have, even if it was never published."""
+        """The number of a fact that the ledger is known to have, even if it was never published."""
         self.last: NumberedFact | None = None
         self.facts = OrderedDict[Hashable, NumberedFact]()
 
@@ -171,6 +176,7 @@ class FactReader(ABC, Generic[_Subject]):
         return dict(zip(partitions, await asyncio.gather(*map(self._last_seq, partitions)), strict=True))
 
     async def _reach(self, cursors: Mapping[int, Cursor], last_seqs: Mapping[int, int]) -> None:
+        """Return when each partition's facts up to its `last_seqs` entry are handled, by any process."""
         behind = [
             partition
             for partition, last_seq in last_seqs.items()
@@ -305,7 +311,10 @@ class FactReader(ABC, Generic[_Subject]):
             await throttle()
 
     def _take_own_cursor(self, partition: int, last_seq: int) -> Cursor | None:
-        """Return the cursor of the last write, if another write follows, which fails if it has moved."""
+        """Return the cursor that this process stored last, which saves reading it. Otherwise return None.
+
+        That cursor may be outdated. It is therefore used only if a write follows, which would then fail.
+        """
         state = self._writer_states[partition]
         cursor, state.own_cursor = state.own_cursor, None
         return cursor if cursor and cursor.seq < last_seq and partition in self._verified else None

@@ -39,7 +39,7 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
-_IDEMPOTENCY_WAIT_S: Final = 10.0  # for a concurrent request with the same key
+_IDEMPOTENCY_WAIT_S: Final = 10.0  # how long to wait for a concurrent request with the same key
 
 KIND: Final = "idempotency-key"
 _NO_ORGANIZER: Final = ""
@@ -287,7 +287,7 @@ class IdempotencyKeys:
     async def _replay(self, operation: Operation, request: HttpRequest, use: KeyUse) -> HttpResponse:
         """Return the first response's status with the result's current state.
 
-        Raises `Problem` if it is gone.
+        Raises `Problem` if the result no longer exists.
 
         The result is read by the operation's `replay` handler, or else by a GET of its location or path.
         """

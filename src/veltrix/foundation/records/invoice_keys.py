@@ -12,8 +12,10 @@ from veltrix.ports.system import Entropy
 
 
 class InvoiceKeyRecord(msgspec.Struct):
-    """The registration whose invoices a key protects, or the command that creates it. The record's id is the
-    key's id, and its `about` is the path of the logo on these invoices."""
+    """Names the registration whose invoices a key protects, or the command that creates the registration.
+
+    The record's id is the key's id, and its `about` is the path of the logo on these invoices.
+    """
 
     registration: str = ""
     command: str = ""

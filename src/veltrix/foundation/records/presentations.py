@@ -1,7 +1,7 @@
-"""Stores presentations: one record for an event, and one for a series.
+"""Stores the presentations of events and series: what their pages show, but no business rule reads.
 
-A date of a series shows the series' presentation, except for the fields that were changed for that date.
-A new date therefore needs no record.
+An occurrence of a series shows the series' presentation, except for the fields that were changed for that
+occurrence. A new occurrence therefore needs no record.
 """
 
 from __future__ import annotations
@@ -24,15 +24,17 @@ from veltrix.ports.system import Clock, Entropy
 
 _log = get_logger("registration")
 _UNREADABLE: Final = Presentation(join_ticket_types=())
+"""The presentation of a page while the store fails. It shows nobody a hybrid event's link to join."""
 
 
 class StoredPresentation(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`overrides` names the fields in which a date differs from its series."""
+    """`overrides` names the fields in which an occurrence differs from its series."""
 
     presentation: Presentation = NO_PRESENTATION
     overrides: tuple[str, ...] = ()
 
     def within(self, series: StoredPresentation) -> Presentation:
+        """Return the series' presentation with this occurrence's overrides applied."""
         names = (field.name for field in fields_of(Presentation) if field.stored_name in self.overrides)
         return msgspec.structs.replace(
             series.presentation, **{name: getattr(self.presentation, name) for name in names}
@@ -54,7 +56,7 @@ class PresentationStore:
         return own.within(await self._cache.get((event.organizer, event.spec.series.id)))
 
     async def find_for_page(self, event: Event) -> Presentation:
-        """Like `find`, but pages must open while the store fails. They then reveal no hybrid event's link."""
+        """Like `find`, but return `_UNREADABLE` if the store fails, because pages must still open."""
         try:
             return await self.find(event)
         except PortError as error:
@@ -62,7 +64,7 @@ class PresentationStore:
             return _UNREADABLE
 
     async def load(self, organizer: str, owner: str, series: str = "") -> Presentation:
-        """Read a presentation, bypassing the cache. `series` is given if the owner is one of its dates."""
+        """Read a presentation, bypassing the cache. For an occurrence, `series` is the id of its series."""
         own = await self._read((organizer, owner))
         return own.within(await self._read((organizer, series))) if series else own.presentation
 
@@ -78,7 +80,7 @@ class PresentationStore:
         self._cache.invalidate((organizer, owner))
 
     async def copy(self, organizer: str, source: str, target: str, series: str = "") -> None:
-        """Give a new event or series the presentation of `source`, which may be a date of `series`."""
+        """Give a new event or series the presentation of `source`, which may belong to `series`."""
         presentation = await self.load(organizer, source, series)
         if presentation != NO_PRESENTATION:
             await self.save(organizer, target, presentation)

@@ -19,7 +19,7 @@ from veltrix.formats.encoding.id_ranges import IdRange, IdRanges
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.queries import Queries
 
-_RESTORE_PAUSES_LISTED_MAX: Final = 200  # more are listed as these are resumed
+_RESTORE_PAUSES_LISTED_MAX: Final = 200  # further pauses are listed once these have been resumed
 
 _LAST_RESTORE_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no organizer is named "*"
 _ID_RANGES_KEY: Final = ("*", "restore", "id_ranges")
@@ -79,7 +79,7 @@ class RestoreStore:
         await self._put(_LAST_RESTORE_KEY, restore, restore.restored_ms)
 
     async def id_ranges(self) -> IdRanges:
-        """Return the ranges of ids. They are read once, because no service runs during a restore."""
+        """Return the id ranges of all restores. They are read once: no service runs during a restore."""
         if self._id_ranges is None:
             document = await self._documents.document(*_ID_RANGES_KEY)
             self._id_ranges = msgspec.json.decode(document.content, type=list[IdRange]) if document else []

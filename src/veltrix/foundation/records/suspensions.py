@@ -18,10 +18,11 @@ class Suspensions:
     def __init__(self, documents: Documents) -> None:
         self._documents = documents
         self._has_any: bool | None = None
-        """Read once, because suspensions begin only while no service runs."""
+        """Whether any suspension exists. It is read once, because restores run while no service does."""
 
     async def add(self, organizer: str, access_id: str, now_ms: int) -> None:
-        # Only the queries for due documents span organizers.
+        # `due_ms=1` lets `organizers` and `_is_in_use` find the document, because only the queries for due
+        # documents span all organizers.
         await self._documents.add([Document(organizer, _KIND, access_id, b"", now_ms, due_ms=1)])
         self._has_any = True
 
@@ -48,10 +49,10 @@ class Suspensions:
 
     async def organizers(self) -> list[str]:
         """Return the organizers that have a suspension."""
-        found: list[str] = []
-        while documents := await self._documents.due(_KIND, now_ms=1, limit=1, without=found):
-            found.append(documents[0].organizer)
-        return found
+        organizers: list[str] = []
+        while documents := await self._documents.due(_KIND, now_ms=1, limit=1, without=organizers):
+            organizers.append(documents[0].organizer)
+        return organizers
 
     async def lift(self, organizer: str, access_id: str) -> None:
         await self._documents.remove(organizer, _KIND, access_id)

@@ -1,4 +1,4 @@
-"""The API bodies of an event's draw (a ticket lottery).
+"""The API bodies of an event's draw, which gives out tickets in a random order.
 
 Their docstrings are published in the OpenAPI description.
 

@@ -156,7 +156,7 @@ def _keeps_legacy_codes(
 ) -> bool:
     """Return whether the event keeps the first release's code rules, under which batches do nothing.
 
-    An edit of something else must neither change old codes nor let an inactive batch lock a sale.
+    Editing another setting must not change how old codes work, or let an inactive batch lock the sale.
     """
     if current is None or current.codes_by_ticket_type or (not codes and batches != current.code_batches):
         return False
@@ -193,7 +193,7 @@ def _parse_form(body: FormIn, faults: list[FieldFault], current: EventSpec | Non
 def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
     """Convert the domain's validation faults to faults with JSON pointers into the body."""
     body_faults: list[FieldFault] = []
-    batches = [batch.key for batch in body.code_batches or []]
+    batch_keys = [batch.key for batch in body.code_batches or []]
     for fault in faults:
         parts = fault.field.split(".")
         if parts[0] == "days" and isinstance(body.days, DayRuleIn) and len(parts) > 1:
@@ -204,7 +204,7 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         if parts[0] == "categories":
             keys = [ticket_type.key for ticket_type in body.ticket_types]
         elif parts[0] == "code_batches":
-            keys = batches
+            keys = batch_keys
         elif parts[0] == "check_in_lists":
             keys = [check_in_list.key for check_in_list in body.check_in_lists or []]
         elif parts[:2] == ["form", "questions"]:

@@ -1,4 +1,9 @@
-"""Interprets the times of the API's event for the console, like `domain/events/times.py`."""
+"""Mixins that let the console interpret the times in API responses.
+
+A postponed event without a new date (`undated`) keeps its former times in its fields. As in
+`domain/events/times.py`, such a time becomes an `UnknownTime`. `held_days` are the days that took place
+before the postponement, so their times stay valid.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from veltrix.foundation.schemas.days import DayOut, PlannedPeriodOut
 
 
 class EventTimes(PlannedPeriodOut):
-    """A mixin of `EventOut`, whose fields keep the abandoned times of a postponed event."""
+    """The time methods of `EventOut`."""
 
     __slots__ = ()
 
@@ -25,11 +30,13 @@ class EventTimes(PlannedPeriodOut):
     postponed_at: str | UnsetType
 
     def actual(self, time: str) -> EventTime:
-        """Interpret a time of the event, or of one of its days or slots, which may be abandoned."""
+        """Convert an ISO time of the event, a day or a slot. It is unknown if a postponement voided it."""
         moment = datetime.fromisoformat(time)
         at_ms = round(moment.timestamp() * 1000) if moment.tzinfo else instant_ms(time, self.time_zone)
-        held = (day for day in self.days if day.key in (self.held_days or ()))
-        is_known = not self.undated or any(day.starts_at[:16] <= time[:16] <= day.ends_at for day in held)
+        held_days = (day for day in self.days if day.key in (self.held_days or ()))
+        is_known = not self.undated or any(
+            day.starts_at[:16] <= time[:16] <= day.ends_at for day in held_days
+        )
         return at_ms if is_known else UnknownTime(at_ms)
 
     def planned_start_ms(self) -> int:
@@ -45,7 +52,7 @@ class EventTimes(PlannedPeriodOut):
 
     @property
     def resumes_at(self) -> str:
-        """The local start that a new date replaces: that of the first day which was not held."""
+        """The local start of the first day that has neither taken place nor been cancelled."""
         days = (day for day in self.days if not day.cancelled and day.key not in (self.held_days or ()))
         return next((day.starts_at for day in days), self.starts_at)
 
@@ -55,7 +62,8 @@ class EventTimes(PlannedPeriodOut):
             return []
         postponed_ms = round(datetime.fromisoformat(self.postponed_at).timestamp() * 1000)
         postponed_at = local_time(postponed_ms, self.time_zone)
-        is_midway = postponed_at < self.ends_at  # otherwise, at least one past day did not take place
+        # If the event was postponed only after its end, a day being over does not mean that it took place.
+        is_midway = postponed_at < self.ends_at
         return [
             (day, day.key in (self.held_days or ()) or (is_midway and day.ends_at <= postponed_at))
             for day in self.days
@@ -64,7 +72,7 @@ class EventTimes(PlannedPeriodOut):
 
 
 class LocalStart:
-    """The start of a response that names no time zone."""
+    """A mixin for responses that have a local start time, but no time zone."""
 
     __slots__ = ()
     starts_at: str

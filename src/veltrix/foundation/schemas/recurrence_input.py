@@ -33,7 +33,8 @@ from veltrix.foundation.schemas.recurrence import (
     validate_recurrence,
 )
 
-_SERIES_SEARCHED_MAX: Final = 10_000  # occurrences of a rule among which an exception's one is looked up
+_SEARCHED_OCCURRENCES_MAX: Final = 10_000
+"""How many of a rule's occurrences are searched for the one that an exception refers to."""
 
 _PROPERTY: Final = re.compile(r"(DTSTART|RDATE|EXDATE)((?:;[^:]*)?):(.*)", re.IGNORECASE | re.DOTALL)
 _PROPERTY_START: Final = re.compile(r"(?<=\s)(?=(?:DTSTART|RRULE|RDATE|EXDATE)[;:])", re.IGNORECASE)
@@ -199,7 +200,7 @@ def _exceptions_by_time(
         dates = takewhile(
             lambda start: start.year <= limits.SERIES_YEAR_MAX and start - last <= margin, rule.dates
         )
-        planned |= {f"{start:{LOCAL_TIME_FORMAT}}" for start in islice(dates, _SERIES_SEARCHED_MAX)}
+        planned |= {f"{start:{LOCAL_TIME_FORMAT}}" for start in islice(dates, _SEARCHED_OCCURRENCES_MAX)}
     actual = dict[str, list[str]]()
     for at in sorted(planned):
         with suppress(OverflowError):

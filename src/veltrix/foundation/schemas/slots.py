@@ -18,7 +18,7 @@ from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.schemas.registration_requests import Key
 from veltrix.ports.queries import EventView
 
-_SLOT_LISTS_CACHED: Final = 32
+_CACHED_LISTS_MAX: Final = 32
 
 
 class SlotOut(msgspec.Struct):
@@ -95,7 +95,7 @@ class SlotLists:
     """
 
     def __init__(self) -> None:
-        self._lists: LRUCache[str, tuple[EventView, bytes]] = LRUCache(_SLOT_LISTS_CACHED)
+        self._lists: LRUCache[str, tuple[EventView, bytes]] = LRUCache(_CACHED_LISTS_MAX)
 
     def encoded(self, view: EventView) -> bytes:
         cached_view, body = self._lists.get(view.event.id, (None, b""))

@@ -41,7 +41,7 @@ def _hall_pairs(spec: EventSpec) -> list[FieldFault]:
     """
     if not spec.has_own_schedules or (hall := hall_of(spec)) is None:
         return []
-    areas = [
+    ticket_types_by_area = [
         [ticket_type for ticket_type in spec.ticket_types if pool in ticket_type.pools]
         for pool in hall.capacities
     ]
@@ -49,11 +49,12 @@ def _hall_pairs(spec: EventSpec) -> list[FieldFault]:
     return [
         FieldFault("/hall", code)
         for code, applies in checks.items()
-        if any(applies(spec, ticket_types) for ticket_types in areas)
+        if any(applies(spec, ticket_types) for ticket_types in ticket_types_by_area)
     ]
 
 
 def _have_separate_days(spec: EventSpec, ticket_types: Sequence[TicketType]) -> bool:
+    """Return whether two of these ticket types are valid on days that do not overlap."""
     schedules = {
         frozenset(day.key for day in spec.scheduled_days() if spec.day_admits(day.key, (ticket_type.key,)))
         for ticket_type in ticket_types

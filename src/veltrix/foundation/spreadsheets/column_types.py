@@ -1,4 +1,4 @@
-"""The types of a workbook's columns."""
+"""The types of the columns in an exported workbook, which determine how the cells are formatted."""
 
 from enum import StrEnum
 

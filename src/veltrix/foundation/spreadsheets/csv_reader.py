@@ -106,7 +106,7 @@ def _detect_code_page(raw: bytes, declared: str) -> str:
 
 
 def _count_fitting_lines(lines: list[bytes], code_page: str, alphabets: tuple[str, ...]) -> int:
-    """How many lines are written in one of the alphabets; -1 where one cannot be decoded."""
+    """How many lines are written in one of the alphabets; -1 if any line cannot be decoded."""
     fitting = 0
     for line in lines:
         try:

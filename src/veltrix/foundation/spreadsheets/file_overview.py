@@ -1,4 +1,4 @@
-"""What reading an uploaded table has found: its format, its columns and its faults."""
+"""The result of reading an uploaded CSV file or workbook: its format, its columns and its errors."""
 
 from __future__ import annotations
 

@@ -53,9 +53,9 @@ def unzip_csv(raw: bytes) -> bytes:
 def read_workbook(
     raw: bytes, rows_max: int, score: Callable[[list[str]], int]
 ) -> tuple[str, str, list[str], list[list[str]]]:
-    """Format, name of the sheet, names of the other sheets, and the rows. Raises `UnreadableFile`.
+    """Return the file format, the chosen sheet's name, the other sheets' names, and the sheet's rows.
 
-    `score` says how well a row fits as the heading.
+    `score` rates how likely a row is the header row. Raises `UnreadableFile`.
     """
     file_format = _detect_format(raw)
     try:
@@ -85,7 +85,7 @@ def read_workbook(
 
 
 def _detect_format(raw: bytes) -> str:
-    """The format. Raises `UnreadableFile` if the file is too large once unpacked."""
+    """Return "xls", "ods" or "xlsx". Raises `UnreadableFile` for a broken or oversized archive."""
     if raw.startswith(_OLE):
         return "xls"
     try:

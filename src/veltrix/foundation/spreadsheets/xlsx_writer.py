@@ -117,9 +117,8 @@ class _SheetWriter:
                 amount = Decimal(value).scaleb(-MINOR_DIGITS.get(currency, 2))
                 self._sheet.write_number(*position, amount, self._price_format(currency))
             else:
-                self._sheet.write_string(
-                    *position, value, self._text_format
-                )  # never a formula, a link or a number
+                # `write_string` never turns the text into a formula, a link or a number.
+                self._sheet.write_string(*position, value, self._text_format)
         self._row += 1
 
     def _local_time(self, text: str) -> datetime:

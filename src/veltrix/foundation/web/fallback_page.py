@@ -1,7 +1,8 @@
-"""The static waiting page of a starting process, an overloaded process, and the load balancer.
+"""The static waiting page that a starting process, an overloaded process and the load balancer send.
 
-The request has had no effect, so the page repeats it: a GET through the header `Refresh`, and a form through
-the script. Only our own forms may run the script, because a reload makes another site's form look like ours.
+The request has had no effect, so the page repeats it: a GET through the header `Refresh`, and a submitted
+form through a script. The script may run only for forms from our own site, because a reload would make
+another site's form look like one of ours.
 """
 
 from __future__ import annotations

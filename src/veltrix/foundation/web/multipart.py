@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from veltrix.domain import limits
 from veltrix.foundation.web.requests import HttpRequest, media_type, require_media_type
 
-_UPLOAD_HEADERS_MAX_BYTES: Final = 1_024  # of one field
+_UPLOAD_HEADERS_MAX_BYTES: Final = 1_024  # how much of each field's headers is parsed
 
 _MULTIPART: Final = "multipart/form-data"
 

@@ -219,9 +219,8 @@ class Operation(msgspec.Struct, frozen=True):
 
     def __call__(self, method: _Method) -> _Method:
         """Declare that `method` handles this operation."""
-        method.__dict__.setdefault(_OPERATIONS_ATTRIBUTE, []).insert(
-            0, self
-        )  # decorators apply from the last one up
+        # Stacked decorators apply from the bottom up, so inserting at the front keeps the written order.
+        method.__dict__.setdefault(_OPERATIONS_ATTRIBUTE, []).insert(0, self)
         return method
 
 

@@ -8,11 +8,12 @@ from typing import Final, TypeVar
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
-_OUTAGE_RETRY_AFTER_MAX_S: Final = 5  # a form is not held for a problem that asks for a longer pause
+_OUTAGE_RETRY_AFTER_MAX_S: Final = 5
+"""A problem whose Retry-After is longer than this is not retried while the browser waits."""
 
 T = TypeVar("T")
 WAITING_HEADER: Final = (b"veltrix-waiting", b"1")
-"""Marks a waiting page: a response that is no error, and whose request may safely be repeated."""
+"""Marks a waiting page: a response that is not an error, and whose request may safely be repeated."""
 OUTAGE_CODES: Final = ("unavailable", "outcome_unknown", "overloaded")
 
 

@@ -35,7 +35,11 @@ def without_read_only(value: Any, request_type: Any, response_type: Any) -> Any:
 
 
 def edited_read_only(sent: Any, writable: Any, stored: Any, pointer: str = "") -> Iterator[str]:
-    """Yield the JSON pointers of the fields that `writable` lacks, and whose values differ from `stored`."""
+    """Yield the JSON pointers of the read-only fields that a client has changed.
+
+    `sent` is the client's JSON, `writable` is the same without its read-only fields, and `stored` is the
+    current object.
+    """
     if sent == writable:
         return
     writable_members, stored_members = _members(writable), _members(stored)
@@ -54,7 +58,10 @@ def _members(value: Any) -> dict[Any, Any]:
 
 
 def _is_copy(sent: Any, stored: Any) -> bool:
-    """Compare JSON values. Generated clients omit the fields that they do not know, and reformat times."""
+    """Return whether a sent JSON value equals the stored one.
+
+    Missing fields and differently formatted times are accepted, because generated clients produce both.
+    """
     if isinstance(sent, dict) and isinstance(stored, dict):
         return all(_is_copy(value, stored.get(name)) for name, value in sent.items())
     if isinstance(sent, list) and isinstance(stored, list):

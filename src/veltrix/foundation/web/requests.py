@@ -36,7 +36,8 @@ from veltrix.foundation.web.problems import (
 )
 from veltrix.ports.access import ApiKey
 
-_UPLOAD_DROPPED_MAX_BYTES: Final = 512 * 1024 * 1024  # a refused file up to this size is still received
+_UPLOAD_DROPPED_MAX_BYTES: Final = 512 * 1024 * 1024
+"""A refused upload up to this size is still read and discarded, so that the browser shows the response."""
 
 Headers = list[tuple[bytes, bytes]]
 AccessCheck = Callable[[], Awaitable[None]]
@@ -328,8 +329,10 @@ class HttpRequest:
         self.receive = receive_again
 
     def _received_body(self, max_bytes: int) -> bytes | None:
-        """The whole body if it has already arrived, as it usually has. Otherwise None, and `_first_message`
-        keeps the part that has."""
+        """Return the whole body if it has already arrived, which is the usual case.
+
+        Otherwise return None, and keep any part that has arrived in `_first_message`.
+        """
         content_length = self.headers.get(b"content-length")
         if content_length is not None and content_length.isdigit() and int(content_length) > max_bytes:
             raise body_too_large(max_bytes)

@@ -13,7 +13,7 @@ from veltrix.foundation.web.operations import Operation
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, accept_patch
 
-_PATHS_CACHED: Final = 512
+_CACHED_PATHS_MAX: Final = 512
 
 
 class Route:
@@ -73,7 +73,7 @@ class Router:
         for operation in operations:
             by_path[operation.path].append(operation)
         self.routes = [Route(path, path_operations) for path, path_operations in by_path.items()]
-        self.find = lru_cache(maxsize=_PATHS_CACHED)(self._find)
+        self.find = lru_cache(maxsize=_CACHED_PATHS_MAX)(self._find)
         """The route of a path, and its parameters by name. Cached, because most requests share a few
         paths."""
         self._root = _Segment()

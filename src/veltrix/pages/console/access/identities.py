@@ -31,7 +31,7 @@ class LinkedAccount(msgspec.Struct):
     subject: str
     name: str
     sponsors: tuple[str, ...] = ()
-    """The sponsors of the session that added it."""
+    """The ids of the owners whose sign-in links led to the session that linked the account."""
 
 
 class Identities:
@@ -50,7 +50,10 @@ class Identities:
         return await self._records.page(member.organizer, _LINKED_MAX, about=member.id)
 
     async def members(self, identity: Identity) -> list[tuple[Member, tuple[str, ...]]]:
-        """The members who are linked with an account, in all organizers, and the remaining sponsors."""
+        """Return the members of all organizers who are linked with a provider account.
+
+        Each member comes with those of the link's `sponsors` who are still owners.
+        """
         key = _account_key(identity)
         members = []
         for record in await self._index.page(_NO_ORGANIZER, _LINKED_MAX, about=key):

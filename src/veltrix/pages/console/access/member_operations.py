@@ -269,7 +269,11 @@ class MemberHandlers:
         return await self._link_out(member, token)
 
     async def _link_sponsors(self, caller: ApiKey) -> tuple[str, ...]:
-        """Return the owners behind the caller. A key that was kept when they left stands for itself."""
+        """Return the sponsors of a new sign-in link: the member behind the caller, and the caller's sponsors.
+
+        A link ends when a sponsor is no longer an owner. An API key may outlast its creator, so for a key
+        only current owners count.
+        """
         member_id = await self._creators.member_behind(caller)
         sponsors = (member_id, *await self._creators.sponsors_behind(caller)) if member_id else ()
         return sponsors if caller.is_member else await self._sign_ins.owners_among(sponsors)

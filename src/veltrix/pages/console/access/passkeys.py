@@ -48,7 +48,7 @@ class Passkey(msgspec.Struct):
     uses: int = 0
     used_ms: int = 0
     sponsors: tuple[str, ...] = ()
-    """The sponsors of the session that added it."""
+    """The ids of the owners whose sign-in links led to the session that added the passkey."""
 
 
 class _AuthenticatorResponse(msgspec.Struct, rename="camel"):
@@ -174,7 +174,10 @@ class Passkeys:
             raise Problem("passkey_refused")
 
     async def authenticate(self, credential_json: str) -> tuple[Member, tuple[str, ...]]:
-        """Return the passkey's member and remaining sponsors. Raises `Problem` passkey_refused."""
+        """Return the passkey's member, and those of its `sponsors` who are still owners.
+
+        Raises `Problem` passkey_refused.
+        """
         from webauthn import verify_authentication_response
         from webauthn.helpers.exceptions import WebAuthnException
 

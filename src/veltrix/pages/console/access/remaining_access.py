@@ -29,6 +29,11 @@ from veltrix.ports.members import Member, Role
 
 
 class RemainingAccess(NamedTuple):
+    """One way into the organization that a reviewing owner can revoke.
+
+    A credential is a passkey, a single sign-on account ("identity") or a session.
+    """
+
     kind: Literal["key", "link", "preview", "webhook", "passkey", "identity", "session"] | Role
     """A role stands for another member's account."""
     path: str
@@ -38,8 +43,9 @@ class RemainingAccess(NamedTuple):
     event: str = ""
     key: ApiKeyOut | None = None
     sponsors: Sequence[str] = ()
+    """The ids of the owners whose sign-in links led to the session in which this access was created."""
     remove: Callable[[], Awaitable[object]] | None = None
-    """Removes a credential, which the API does not offer."""
+    """Removes a credential. It is set only for credentials, because the API cannot remove them."""
     is_unused: bool = False
     """Whether an account has no session, passkey or linked account, like an unaccepted invitation."""
 
@@ -49,11 +55,15 @@ class RemainingAccess(NamedTuple):
 
     @property
     def fingerprint(self) -> str:
-        """A short name, with which the review's form remembers what it listed."""
+        """A short hash of the path, with which the review's form remembers what it listed."""
         return hashlib.blake2b(self.path.encode(), digest_size=6).hexdigest()
 
     def is_preselected(self, member_id: str, reviewer_id: str) -> bool:
-        """Select what the member may have made, except accounts in use and the reviewer's credentials."""
+        """Whether the review suggests revoking this access.
+
+        It does for sessions, and for whatever the member created or sponsored, except for accounts in use and
+        the reviewer's own credentials.
+        """
         if self.kind == "session":
             return True
         is_used_account = isinstance(self.kind, Role) and not self.is_unused
@@ -79,31 +89,36 @@ async def remaining_access(
     credentials: list[RemainingAccess],
 ) -> list[RemainingAccess]:
     """Return what to review if the member gets this role and these events, or is removed (no role)."""
-    roles = [*Role, ""]
+    roles = [*Role, ""]  # from the highest to the lowest
     loses_role = role in roles[roles.index(member.role) + 1 :]
     loses_events = bool(events) and not (member.events and set(member.events) <= set(events))
     if not loses_role and not loses_events:
         return []
-    found = await _keys(api)
+    candidates = await _keys(api)
     if role != Role.MANAGER or loses_events:
-        found += await _links(api) + await _webhooks(api)
+        candidates += await _links(api) + await _webhooks(api)
     if role in (Role.DOOR, "") or loses_events:
-        found += await _previews(api)
+        candidates += await _previews(api)
     team = (await api.read(MemberPage, "/v1/members")).items
-    origins: set[str | UnsetType] = {member.id}
+    suspected_creators: set[str | UnsetType] = {member.id}
     if member.role is Role.OWNER:  # An unknown or former creator could be this owner or an invitee.
-        origins |= {access.created_by for access in found} | {other.created_by for other in team}
-        origins -= {other.id for other in team if other.id != member.id}
+        suspected_creators |= {access.created_by for access in candidates} | {
+            other.created_by for other in team
+        }
+        suspected_creators -= {other.id for other in team if other.id != member.id}
     # Each invitee could be the member's second account.
-    invitees = _invitees(origins, [other for other in team if other.id not in (member.id, reviewer_id)])
-    creators = {UNSET, *origins, *(invitee.id for invitee in invitees)}
+    invitees = _invitees(
+        suspected_creators, [other for other in team if other.id not in (member.id, reviewer_id)]
+    )
+    creators = {UNSET, *suspected_creators, *(invitee.id for invitee in invitees)}
     # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
-    has_managed = member.role in (Role.OWNER, Role.MANAGER)
+    was_manager_or_owner = member.role in (Role.OWNER, Role.MANAGER)
     return [
         *(
             access
-            for access in found
-            if creators & {access.created_by, *access.sponsors} or (has_managed and access.kind != "key")
+            for access in candidates
+            if creators & {access.created_by, *access.sponsors}
+            or (was_manager_or_owner and access.kind != "key")
         ),
         *(access for access in credentials if creators.intersection(access.sponsors)),
         *(_account(invitee, credentials) for invitee in invitees),
@@ -120,32 +135,34 @@ async def untraced_sessions(
     members: Sequence[Member], sign_ins: SignIns, own_session: str
 ) -> list[RemainingAccess]:
     """Return the sessions that may have begun with any owner's link, except the reviewer's current one."""
-    found = []
+    sessions = []
     for member in members:
         profile = sign_ins.profile(member)
         name = profile.name or profile.email
         for session in await sign_ins.sessions(member.id):
             if session.sponsors is None and session.token != own_session:
                 end = partial(sign_ins.members.end_session, session.token)
-                found.append(RemainingAccess("session", f"session/{session.token}", name, UNSET, remove=end))
-    return found
+                sessions.append(
+                    RemainingAccess("session", f"session/{session.token}", name, UNSET, remove=end)
+                )
+    return sessions
 
 
 async def credentials_of(
     members: Sequence[Member], passkeys: Passkeys, identities: Identities
 ) -> list[RemainingAccess]:
     """Return the members' passkeys, and their accounts for single sign-on."""
-    found = []
+    credentials = []
     for member in members:
-        found += [
+        credentials += [
             _credential("passkey", passkey, partial(passkeys.remove, member, passkey.id))
             for passkey in await passkeys.for_member(member)
         ]
-        found += [
+        credentials += [
             _credential("identity", account, partial(identities.unlink, member, account.id))
             for account in await identities.for_member(member)
         ]
-    return found
+    return credentials
 
 
 def _credential(

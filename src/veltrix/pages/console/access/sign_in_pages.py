@@ -42,7 +42,8 @@ from veltrix.ports.access import Access
 from veltrix.ports.members import Member, Role, SignIn
 from veltrix.ports.queries import Queries
 
-_ORGANIZERS_OFFERED_MAX: Final = 50  # existing organizers that the first member can choose from
+_ORGANIZERS_OFFERED_MAX: Final = 50
+"""How many existing organizers the setup page offers to the first owner."""
 
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
 """The values of `Sec-Fetch-Site` for requests that no other site has triggered."""
