@@ -135,7 +135,7 @@ class TeamPages(PageGroup):
         for access in remaining:
             if fields.get(access.path):
                 await access.revoke(visitor.api)
-        # Look again, because the member could act until now.
+        # The member could still create keys and links until the change above, so revoke any new ones.
         for access in _unlisted(await self._remaining_access(visitor, member, role, events), fields):
             await access.revoke(visitor.api)
         return visitor.redirect("/console/team", "member_removed" if action else "saved")
@@ -155,7 +155,7 @@ class TeamPages(PageGroup):
         return remaining
 
     async def _sponsored_by(self, visitor: Visitor, owner: MemberOut) -> list[Profile]:
-        """Return the members who have a session that depends on this owner."""
+        """Return the members who would be signed out, because a link from this owner led to their session."""
         sign_ins = self.console.sign_ins
         return [
             sign_ins.profile(other)
@@ -195,7 +195,7 @@ class TeamPages(PageGroup):
 
 
 def _unlisted(remaining: list[RemainingAccess], fields: Fields) -> list[RemainingAccess]:
-    """Return what has appeared since the submitted review was shown."""
+    """Return the keys, links and other access that the submitted review did not list yet."""
     if "listed" not in fields:
         return []
     listed = set(fields["listed"].split())

@@ -29,7 +29,7 @@ ANNOUNCED_FIELDS: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
 """The fields that are not copied from the original form."""
 _ACTIVE_STATUSES: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
-"""The registrations that have a ticket or await one: by payment, waitlist, approval or lottery."""
+"""The registrations that have a ticket or await one: by payment, waitlist, approval or draw."""
 _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "open_event",
     "approve_person",
@@ -135,11 +135,13 @@ async def count_recipients(
     return sum(counts.get(status, 0) for status in statuses)
 
 
-async def _count_told_of_link(visitor: Visitor, event: EventOut, join_url: str | None) -> int:
-    """Count the orders that hear of a new link to join. For a whole series, the count is an upper bound."""
+async def _count_join_link_recipients(visitor: Visitor, event: EventOut, join_url: str | None) -> int:
+    """Count the orders that are mailed a new link to join. For a whole series, this is an upper bound."""
     if join_url and is_hybrid(event) and not event.id.startswith(SERIES):
-        named = (await visitor.api.read(PresentationOut, presentation_path(event.id))).join_ticket_types or []
-        online_types = [each for each in ticket_types(event) if each.key in named]
+        online_keys = (
+            await visitor.api.read(PresentationOut, presentation_path(event.id))
+        ).join_ticket_types or []
+        online_types = [each for each in ticket_types(event) if each.key in online_keys]
         if keys := ",".join(key for each in online_types for key in each.keys):
             query = {"q": " ", "status": "confirmed", "category": keys}  # only a search has a total
             page = await visitor.api.read(
@@ -191,10 +193,10 @@ async def next_settings_confirmation(
     # `join_url` is the link to an online event. Its change concerns only confirmed attendees.
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
     if has_new_link and not changes_time_or_place and "new_join_url" not in confirmed:
-        attendees = await _count_told_of_link(visitor, event, changes["join_url"])
+        attendees = await _count_join_link_recipients(visitor, event, changes["join_url"])
         if attendees:
             return "new_join_url", attendees
-    # A new closing time of the draw (ticket lottery) concerns only the people who have entered it.
+    # A new closing time of the draw concerns only the people who have entered it.
     old_draw, new_draw = current.get("draw"), changes.get("draw")
     if (
         old_draw

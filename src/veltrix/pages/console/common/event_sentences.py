@@ -90,7 +90,7 @@ class EventSentences:
         return self.say("waitlist", count=waitlist.size) if waitlist else self.say("no_waitlist")
 
     def allocation(self) -> str:
-        """Describe how seats are allocated: in order of arrival, or by a lottery (draw).
+        """Describe how seats are allocated: in order of arrival, or by a draw.
 
         A draw may take its random number from a public randomness beacon.
         """

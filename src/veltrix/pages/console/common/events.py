@@ -44,6 +44,7 @@ async def read_event(visitor: Visitor) -> EventOut:
 
 
 async def _may_revive(visitor: Visitor, event_id: str) -> bool:
+    """Whether an ended event can still be rescheduled or cancelled under its rules version."""
     console, now_ms = visitor.console, visitor.fmt.now_ms
     view = await console.queries.event(event_id)
     if view is None or await has_ended_finally(console.queries, view.event, now_ms):
@@ -73,7 +74,7 @@ def ticket_type_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
 
 
 def ticket_type_filters(visitor: Visitor, event: EventOut) -> dict[str, str]:
-    """Return names by the value of the filter `category` that selects all price steps with that name."""
+    """Return the options of the ticket type filter: each name by the comma-separated keys that have it."""
     keys_by_title: dict[str, list[str]] = {}
     for key, title in ticket_type_titles(visitor, event).items():
         keys_by_title.setdefault(title, []).append(key)
@@ -93,6 +94,7 @@ def price_step_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
 
 
 def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[str]]) -> dict[str, str]:
+    """Return names by ticket type key. The price is added to a name that occurs in several groups."""
     titles = {
         ticket_type.key: ticket_type_title(visitor, event, ticket_type) for ticket_type in event.ticket_types
     }
@@ -106,7 +108,7 @@ def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[st
 
 
 def ticket_type_title(visitor: Visitor, event: EventOut, ticket_type: TicketTypeOut) -> str:
-    """An extra with time slots is named after its programme items, as on tickets."""
+    """Return a ticket type's name. An add-on with time slots is named after its programme items."""
     items = [item for item in event.programme if item.slots and ticket_type.key in item.slots.ticket_types]
     if ticket_type.addon_to is None or not items:
         return text_of(ticket_type.title, visitor)
@@ -176,9 +178,7 @@ def takes_applications(event: EventOut) -> bool:
 
 
 def count_draw_tickets(event: EventOut, totals: EventSummary) -> int:
-    """Count the tickets, excluding add-ons, that are requested in the event's pending draw (ticket
-    lottery).
-    """
+    """Count the tickets, excluding add-ons, that are requested in the event's pending draw."""
     requested = totals.draw.requested if totals.draw else {}
     return sum(
         requested.get(ticket_type.key, 0) for ticket_type in event.ticket_types if ticket_type.is_for_people

@@ -31,8 +31,8 @@ def describe_refund_failure(detail: str, language: str) -> str:
     If the provider rejected the request, its reason follows a colon and begins with the error code. A reason
     that has no translation is shown in the provider's words.
     """
-    refusal = detail.partition("): ")[2]
-    key = _REASONS.get((refusal or detail).partition(",")[0])
-    if not detail or (refusal and key is None):
+    provider_reason = detail.partition("): ")[2]
+    key = _REASONS.get((provider_reason or detail).partition(",")[0])
+    if not detail or (provider_reason and key is None):
         return detail
     return str(texts(language, "console")["online_payment"]["reasons"][key or "other"])

@@ -47,6 +47,7 @@ def refund_steps(fields: Fields) -> list[dict[str, Any]]:
 
 
 def refund_fields_by_pointer(fields: Fields) -> Fields:
+    """Map the JSON pointers of the API's refund steps to the form fields that show their errors."""
     return {
         f"/refund_steps/{index}{suffix}": f"back.{row}.{name}"
         for index, row in enumerate(_refund_steps_by_row(fields))

@@ -22,7 +22,7 @@ from veltrix.ports.queries import EventView
 
 
 async def member_query(visitor: Visitor, series: str = "") -> EventQuery:
-    """Return the query from which every other query of the console is narrowed."""
+    """Return the query for all events that the member may read. Other console queries narrow it."""
     return await visible_events(key_of(visitor.member), visitor.console.series_reader, series)
 
 
@@ -68,4 +68,5 @@ async def older_events_link(visitor: Visitor, series: str = "") -> str:
 
 
 def _skipped(visitor: Visitor) -> int:
+    """Return how many past events the menu skips, which the query parameter `older` says."""
     return whole_number(visitor.query.get("older", "")) or 0

@@ -256,7 +256,7 @@ class Navigation:
         )
 
     def saved_mails_notice(self) -> Notice | None:
-        """Return what the first page says instead of that warning, while Veltrix is tried locally."""
+        """Return the notice that mails are only saved as files. Only the console's start page shows it."""
         labels = self._text["saved_mails"]
         link = Link(labels["show"], "/console/saved-mails") if self._member.role is Role.OWNER else None
         return None if self._section else Notice("", labels["notice"], "plain", link)

@@ -188,7 +188,11 @@ class Visitor:
         return response
 
     def _refusal(self, template: str, problem: Problem, values: dict[str, Any]) -> HttpResponse:
-        """Render a page with what was typed. Each fault appears at its field, or else in the notice."""
+        """Render a refused form with what was typed, and make sure that its errors are visible.
+
+        If the template shows none of the errors, they are assigned to the fields with the most similar names.
+        If that shows none either, they go into the notice above the form.
+        """
         typed, body = typed_fields(self._submitted), self._problem_body(problem)
         if typed and not is_merged(self._submitted):
             values["fields"] = {**(values.get("fields") or values.get("values") or {}), **typed}
@@ -252,9 +256,8 @@ class Visitor:
         # Percent-encoding can triple the size of the body.
         encoded_max_bytes = len("%C3") * self.console.settings.current.body_max_bytes
         fields = await parse_form(self.request, max(max_bytes, encoded_max_bytes))
-        is_same_origin = (
-            self.request.headers.get(b"sec-fetch-site") == b"same-origin"
-        )  # then the CSRF token is not needed, and may be from an earlier session
+        # A same-origin form needs no CSRF token, so it also works with the token of an earlier session.
+        is_same_origin = self.request.headers.get(b"sec-fetch-site") == b"same-origin"
         if not is_same_origin and not self.visit.is_valid_csrf(fields.get("csrf", "")):
             raise Problem("form_expired")
         self._submitted = fields
@@ -606,7 +609,7 @@ class ConsolePages:
 
 
 def _confirmation(translations: Mapping[str, Any], name: str, not_sent: str) -> str:
-    """Return a form's success message, or `not_sent`, which says why its mail has not left."""
+    """Return a form's success message, or `not_sent`, which says why the form's mail was not sent."""
     if name in _MAIL_SUCCESS_KEYS and not_sent:
         return not_sent
     return str(translations["done"].get(name, ""))

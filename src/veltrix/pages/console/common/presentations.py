@@ -1,4 +1,7 @@
-"""Reads and saves the presentation of an event, or of a whole series, for the console's forms."""
+"""Reads and saves the presentation of an event, or of a whole series, for the console's forms.
+
+A presentation is what an event's pages show, but no business rule reads.
+"""
 
 from __future__ import annotations
 
@@ -72,4 +75,5 @@ def presentation_path(owner: str) -> str:
 
 
 def original_of(text: dict[str, Any] | None) -> str:
+    """Return a translatable text in its original language, or "" if there is no text."""
     return str(text["values"][text["default"]]) if text else ""

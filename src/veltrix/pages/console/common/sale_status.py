@@ -35,10 +35,10 @@ def sale_of(event: EventOut, now_ms: int) -> Sale:
     if event.status != "open":
         return Sale("postponed" if event.postponed_at else event.status)
     # The sale is open when both a sale window of the event and the sale period of a ticket type are open.
-    windows, tickets = _periods(event.windows), _periods(_tickets(event))
-    times = {now_ms, *(opens for opens, _ in (*windows, *tickets) if opens > now_ms)}
+    event_periods, ticket_type_periods = _periods(event.windows), _periods(_tickets(event))
+    times = {now_ms, *(opens for opens, _ in (*event_periods, *ticket_type_periods) if opens > now_ms)}
     for time in sorted(times):
-        if _is_open(windows, time) and _is_open(tickets, time):
+        if _is_open(event_periods, time) and _is_open(ticket_type_periods, time):
             return Sale("open") if time == now_ms else Sale("planned", round(time))
     return Sale("over")
 

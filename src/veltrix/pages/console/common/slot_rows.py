@@ -27,7 +27,7 @@ class SlotRowView(NamedTuple):
     slots: list[SlotOut]
 
     def is_closed(self, slot: SlotOut) -> bool:
-        """Whether the slot itself was cancelled, whatever became of its day."""
+        """Whether the slot itself was cancelled. A cancellation of its day does not count."""
         return slot_number(slot) in self.settings.closed
 
     @property
@@ -36,7 +36,7 @@ class SlotRowView(NamedTuple):
 
     @property
     def shown_slots(self) -> list[SlotOut]:
-        """The slots that give the row its hours."""
+        """The slots whose times are shown for the row: the open ones, or all if none is open."""
         return self.open_slots or self.slots
 
     @property

@@ -1,7 +1,8 @@
 """Applies edits to translatable texts, and has the organizer review the translations of changed texts.
 
-A translation that is neither corrected nor confirmed leaves the event. The page for translations still
-lists it.
+Each text has an original in its default language. If the organizer changes the original, a review page asks
+to correct or confirm each translation. A translation that is neither corrected nor confirmed is removed from
+the event, but stays listed on the page for translations.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import event_json
 from veltrix.pages.console.common.pages import Fields, Visitor
 
-_OUTDATED_TRANSLATIONS_SHOWN: Final = 50  # for each event and language
+_OUTDATED_TRANSLATIONS_MAX: Final = 50  # the most that are listed for one event and language
 
 _PREFIX: Final = "translation."
 
@@ -51,6 +52,7 @@ class TextInJson(NamedTuple):
 
 
 def texts_in(value: Any, pointer: str = "") -> Iterator[TextInJson]:
+    """Yield the translatable texts in a JSON value, except for former choices and past changes."""
     if (
         isinstance(value, dict)
         and isinstance(value.get("default"), str)
@@ -67,7 +69,10 @@ def typed_text(text: str) -> str:
 
 
 def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
-    """Apply an edit to a text's original. A new text is in `language`."""
+    """Return the text `before` with `text` as its original, or None if `text` is blank.
+
+    `language` is the original's language if there was no text before.
+    """
     if not (text := typed_text(text)):
         return None
     before = before or {"default": language, "values": {}}
@@ -77,7 +82,9 @@ def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> A
 async def review_translations(
     visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], stored: object = None
 ) -> HttpResponse | None:
-    """Ask about the translations whose originals `patch` changes, or else apply the answers to `patch`.
+    """Return the review page if `patch` changes originals whose translations are not reviewed yet.
+
+    Otherwise apply the review's answers in `fields` to `patch`, and return None.
 
     `stored` is the JSON that has the current texts, by default the event's.
     """
@@ -87,7 +94,8 @@ async def review_translations(
     ]
     records, now_ms = visitor.console.outdated_translations, visitor.fmt.now_ms
     if any(name not in fields for name, _, _ in outdated):
-        for name, text, language in outdated:  # the rest of the form may have been refused after a review
+        # Restore the corrections of an earlier review, after which the API refused the rest of the form.
+        for name, text, language in outdated:
             if typed := await records.get(event.organizer, _input_id(event, text, language)):
                 fields = {name: typed.value} | fields
         return visitor.page(
@@ -116,9 +124,9 @@ async def review_translations(
 
 
 async def outdated_translations(visitor: Visitor, event: EventOut, language: str) -> list[str]:
-    """Return the translations that have left the event, the newest first."""
+    """Return the translations that were removed from the event as outdated, the newest first."""
     records = await visitor.console.outdated_translations.page(
-        event.organizer, _OUTDATED_TRANSLATIONS_SHOWN, about=_subject(event, language)
+        event.organizer, _OUTDATED_TRANSLATIONS_MAX, about=_subject(event, language)
     )
     return [record.value for record in records]
 
@@ -130,6 +138,7 @@ async def _set_aside(visitor: Visitor, event: EventOut, language: str, translati
 
 
 def _input_id(event: EventOut, text: TextInJson, language: str) -> str:
+    """Return the id of the record that keeps a corrected translation until the form is saved."""
     return f"{event.id}/{event.version}/{language}/{text.field}"
 
 
@@ -142,7 +151,7 @@ def _digest(text: str) -> str:
 
 
 def _outdated(current: object, patch: dict[str, Any]) -> Iterator[tuple[TextInJson, str]]:
-    """Yield each text and language in which a stored translation has got another original."""
+    """Yield each text and language where `patch` keeps a stored translation but changes its original."""
     originals: dict[tuple[str, str], set[str]] = {}
     for stored in texts_in(current):
         for translation in stored.translations():

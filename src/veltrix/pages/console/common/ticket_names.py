@@ -1,4 +1,4 @@
-"""Names what was bought, like `domain/naming.py`, but from the API's responses."""
+"""Gives tickets and add-ons their display names, like `domain/naming.py`, but from the API's responses."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ class TicketNames:
         }
 
     def title(self, ticket: TicketOut) -> str:
+        """Return the ticket type's name, or for an add-on with a time slot the programme item's title."""
         title = self._type_titles.get(ticket.ticket_type, ticket.ticket_type)
         return (
             self._row_titles.get(row_key_of(ticket.slot), title) if ticket.slot and ticket.addon_to else title

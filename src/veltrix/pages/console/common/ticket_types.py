@@ -131,7 +131,7 @@ def vat_rate(event: EventOut) -> float:
 
 
 def types_with_other_vat(event: EventOut) -> list[SteppedTicketType]:
-    """Return the paid types that do not follow the event's VAT rate: donations, and those with another."""
+    """Return the paid ticket types that have another VAT rate than the event, or are donations."""
     rate = vat_rate(event)
     return [
         ticket_type

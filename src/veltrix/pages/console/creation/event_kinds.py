@@ -189,17 +189,17 @@ def _set_up_performances(form: KindForm, event: _Body) -> Blueprint:
             "choose_spots": True,
             **_sale_by_area(event["categories"], seats_by_area),
         }
-        item_count = sum(seats_by_area.values())
+        seat_count = sum(seats_by_area.values())
     else:
-        item_count = form.count("seats", limits.CAPACITY_MAX)
+        seat_count = form.count("seats", limits.CAPACITY_MAX)
     date_count = len(later) + 1
     return Blueprint(
         event,
         summary=form.summary(
             "{dates} × {seats} = {tickets}",
             dates=date_count,
-            seats=item_count,
-            tickets=date_count * item_count,
+            seats=seat_count,
+            tickets=date_count * seat_count,
         ),
         series={"dates": [f"{start:{LOCAL_TIME_FORMAT}}" for start in later]} if later else None,
     )
@@ -247,7 +247,10 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
 
 
 def with_row_per_time(event: _Body) -> _Body:
-    """Return tours as rules before version 14 can store them, which know only consecutive slots."""
+    """Return the event with a separate slot row for each start time in a row's `offsets`.
+
+    Rules before version 14 know only consecutive slots, so they need this form for tours.
+    """
     programme = []
     for item in event.get("programme", ()):
         row = item["slots"]

@@ -1,7 +1,7 @@
-"""Gives a new event with a venue and a link its two kinds of attendance, each with its own limit.
+"""Sets up a new hybrid event, which has both a venue and a link to join online.
 
-Ticket types that are added later share the seats of the room. If the venue is removed, all tickets get the
-link.
+The event gets an online ticket type with a capacity of its own. Ticket types that are added later share the
+venue's capacity. If the venue is removed, all tickets get the link.
 """
 
 from __future__ import annotations
@@ -27,18 +27,22 @@ def is_hybrid(event: dict[str, Any]) -> bool:
 
 def with_online_ticket(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """Add an online ticket at the regular price to the request body of a new event."""
-    languages, seats = event["languages"], fields.get("online_seats", "").strip()
+    languages, online_capacity = event["languages"], fields.get("online_seats", "").strip()
     regular = max(event["categories"], key=lambda ticket_type: ticket_type["price"]["amount_minor"])
-    room = regular | {"title": standard_text(languages, "event_tickets", "room")}
+    venue_type = regular | {"title": standard_text(languages, "event_tickets", "room")}
     online = regular | {
         "key": ONLINE,
         "title": standard_text(languages, "event_tickets", ONLINE),
         "pools": [ONLINE_POOL],
     }
     online.pop("after", None)
-    pool = {"key": ONLINE_POOL, "capacity": parse_count(seats) if seats else limits.ONLINE_SEATS}
-    at_venue = [room if ticket_type is regular else ticket_type for ticket_type in event["categories"]]
+    pool = {
+        "key": ONLINE_POOL,
+        "capacity": parse_count(online_capacity) if online_capacity else limits.ONLINE_SEATS,
+    }
+    at_venue = [venue_type if ticket_type is regular else ticket_type for ticket_type in event["categories"]]
     hybrid = event | {"pools": [*event["pools"], pool], "categories": [*at_venue, online]}
-    if "waitlist" in event:  # with "strict", a queue for the room would announce a waitlist to online guests
+    # In the mode "strict", online guests would be shown a waitlist whenever somebody waits for the venue.
+    if "waitlist" in event:
         hybrid["waitlist"] = event["waitlist"] | {"mode": "skip"}
     return hybrid
