@@ -187,6 +187,7 @@ class Basket:
 
 
 def is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Mapping[str, int]) -> bool:
+    """Whether the box office sells this ticket type now. `free` is the remaining capacity by pool key."""
     return is_offered(spec, ticket_type, now_ms, SalesChannel.BOX_OFFICE) and not is_past_step(
         spec, ticket_type, now_ms, free
     )

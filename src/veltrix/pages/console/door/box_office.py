@@ -342,7 +342,7 @@ async def _check_in(cashier: Helper, sale: str, scan_id: str, list_key: str | No
         raise Problem("not_on_list")
     for ticket in (await cashier.api.read(DoorSaleOut, _api_path(cashier, f"door-sales/{sale}"))).tickets:
         if not ticket.checked_in_at:
-            # `holder` counts its transfers, as in the ticket's QR code.
+            # `holder` is the ticket's holder version, which its QR code would otherwise supply.
             scan = {
                 "seat": ticket.ticket_number,
                 "holder": ticket.holder,

@@ -263,7 +263,7 @@ class DoorPages(PageGroup):
 
 
 def _read_only_page(visitor: Visitor, event: EventOut) -> HttpResponse:
-    """Say how to admit people while nothing can be saved. Waiting for the disk would hold up the queue."""
+    """Render the page that explains how to admit people while nothing can be saved, as on a full disk."""
     response = _render(visitor, "door_read_only.html", event, may_print=visitor.api.may(Scope.READ))
     response.status = 503
     return response

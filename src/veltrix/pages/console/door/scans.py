@@ -26,7 +26,7 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.pages.console.door.devices import Devices, Helper
 from veltrix.ports.queries import Queries
 
-_DOOR_SCANS_AT_ONCE: Final = 50
+_SCANS_PER_REQUEST_MAX: Final = 50
 
 RETRY_RESULT: Final = "again"
 """The result of a scan that was not decided: the phone sends it again."""
@@ -48,7 +48,7 @@ _UNCONFIRMED_RESULTS: Final = {
     "held": "unpaid",  # reserved until the payment arrives
     "waitlisted": "waiting",
     "applied": "waiting",
-    "entered": "waiting",  # entered in a ticket lottery
+    "entered": "waiting",  # entered in a draw
 }
 """The scan result for an unconfirmed registration, by its status."""
 _TOO_MANY_REQUESTS: Final = 429
@@ -80,7 +80,7 @@ class Scan(msgspec.Struct):
 class Scans(msgspec.Struct):
     """Several scans, in the order in which they were made."""
 
-    scans: Annotated[list[Scan], Meta(max_length=_DOOR_SCANS_AT_ONCE)]
+    scans: Annotated[list[Scan], Meta(max_length=_SCANS_PER_REQUEST_MAX)]
 
 
 class Result(msgspec.Struct, omit_defaults=True):

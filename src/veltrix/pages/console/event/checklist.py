@@ -168,7 +168,10 @@ class _StepBuilder:
         return str(self._visitor.text["new_event"]["seat_count"].format(count=capacity))
 
     async def _presentation(self) -> list[Step]:
-        """Return a step for each part in use, because a copy has the speakers and secrets of its original."""
+        """Return a step for the link to join, the cards and the instructions, each only if it is set.
+
+        The organizer should review them, because a copied event has the speakers and secrets of its original.
+        """
         visitor, path = self._visitor, f"{self._event_path}/settings"
         presentation = await visitor.api.read(PresentationOut, presentation_path(self._event.id))
         names = ", ".join(card.name for section in presentation.sections for card in section.cards)
@@ -186,14 +189,15 @@ class _StepBuilder:
         if not (methods := self._sentences.payment_methods()):
             return self._step("methods", self._sentences.say("not_set"), href, "to_do", "choose")
         sells_online_seats = any(
-            each.may_cost and takes_online_seat(each.last.pools) for each in ticket_types(self._event)
+            ticket_type.may_cost and takes_online_seat(ticket_type.last.pools)
+            for ticket_type in ticket_types(self._event)
         )
         if sells_online_seats and payment and not (payment.online or payment.transfer):
             return self._step("methods", self._words["no_door_online"], href, "warning")
         return self._step("methods", methods, href)
 
     async def _draw(self) -> Step | None:
-        """Return the step for the event's draw (ticket lottery), if it has one.
+        """Return the step for the event's draw, if it has one.
 
         A draw that closes before the sale opens blocks the sale, as nobody could enter.
         """

@@ -12,11 +12,14 @@ from veltrix.pages.console.common.member_events import member_query, read_events
 from veltrix.pages.console.common.pages import Visitor
 from veltrix.ports.event_query import PUBLISHED, EventOrder
 
-COMPARED_EVENTS_MAX: Final = 50  # events offered for comparison
+COMPARED_EVENTS_MAX: Final = 50  # the most events that are offered for comparison
 
 
 async def comparable_events(visitor: Visitor, event: EventOut) -> list[EventOut]:
-    """Return the last earlier events that stand alone or belong to this event's series, the latest first."""
+    """Return the published events that start before this one, the latest first.
+
+    Occurrences of other series and cancelled occurrences of the event's own series are left out.
+    """
     queries = [replace(await member_query(visitor, NO_SERIES), statuses=PUBLISHED)]
     if event.series and visitor.api.sees(event.series):
         queries.append(

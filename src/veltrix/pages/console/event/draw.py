@@ -1,5 +1,7 @@
-"""Shows the state of an event's draw (ticket lottery), and lets the organizer run the draw without the
-beacon, the public source of randomness.
+"""Shows the state of an event's draw, which gives out tickets in a random order.
+
+A draw normally waits for a number from the beacon, a public source of randomness. If the beacon does not
+respond, the organizer can run the draw without it.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.event_query import FINISHED, UPCOMING, EventOrder, EventQuery
 from veltrix.ports.paging import find_events
 
-EVENTS_SHOWN: Final = 48  # on a page of the console
+EVENTS_SHOWN: Final = 48  # entries on one page of the list
 
 _OMITTED_TASK_KINDS: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 """The tasks that the list omits, because every page already shows a warning about them."""
@@ -91,6 +91,7 @@ class _Group:
     size: int
 
     async def entries(self, visitor: Visitor, start: int, end: int) -> list[EventOrSeries]:
+        """Return the entries from position `start` up to `end` in the merged list of events and series."""
         if start >= self.size:
             return []
         # Even if all series come first, the skipped events lie before `start`.

@@ -60,10 +60,10 @@ from veltrix.pages.kit.parts import Badge, Tone
 from veltrix.ports.access import Scope
 
 _HOURS_PER_DAY: Final = 24
-_PREVIEW_RECIPIENTS_MAX: Final = 20  # people whose mail can be previewed
+_PREVIEW_RECIPIENTS_MAX: Final = 20  # how many recipients are offered for the preview
 _NAMED_RECIPIENTS_MAX: Final = 3
 _SERIES_MESSAGES_PAST_DAYS: Final = 30  # how long a series lists the messages of a past date
-_SERIES_MESSAGES_DATES_MAX: Final = 100  # dates whose messages a series lists
+_SERIES_MESSAGES_DATES_MAX: Final = 100  # the most occurrences whose messages a series lists
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
 """The prefilled number of days for sending before the event's start, and after its end."""
 _TONES: Final[dict[str, Tone]] = {"sent": "good", "unsent": "bad", "scheduled": "warn", "sending": "warn"}

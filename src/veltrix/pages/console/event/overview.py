@@ -119,7 +119,7 @@ class OverviewPages(PageGroup):
                 and current_event.status == "draft"
                 and (is_paid(current_event) or current_event.draw)
             ):
-                # Payments and ticket lotteries need setup, which that page checks first.
+                # Payments and draws need setup, which that page checks first.
                 return visitor.redirect(f"/console/events/{event_id}/opening")
             if action == "cancel":
                 if current_event.status == "ended" and not visitor.navigation.may_revive:

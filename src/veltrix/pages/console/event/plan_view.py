@@ -2,7 +2,7 @@
 
 The organizer enters a plan, such as 20,000 people competing for 5,000 seats. The API predicts waiting times
 as ranges, and gives a verdict: the server copes (`HOLDS`), is `SLOW`, may fail (`CLOSE`) or `FAILS`. It also
-suggests changes, such as more memory, or a draw (ticket lottery) that avoids the rush.
+suggests changes, such as more memory, or a draw that avoids the rush.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class PlanView(NamedTuple):
     """The title and the effect of each suggested change."""
     chart: QueueChart | None
     draw: str
-    """The effect of selling the tickets by lottery; empty unless that is suggested."""
+    """The effect of selling the tickets by a draw; empty unless that is suggested."""
 
 
 class PredictionPresenter:

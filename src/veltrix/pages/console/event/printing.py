@@ -175,7 +175,10 @@ class PrintPages(PageGroup):
 
 
 def _default_status(kind: str, selection: Fields) -> str:
-    """A list marks unpaid people, so it includes them. So does any printout that selects by payment."""
+    """Return the statuses of the orders to print, unless the organizer chooses others.
+
+    Lists mark unpaid people, so they include held orders. So does any printout that selects by payment.
+    """
     if (kind == "lists" or "payment" in selection) and selection.get("status") != "confirmed":
         return "confirmed,held"
     return selection.get("status", "confirmed")

@@ -78,7 +78,10 @@ def present_month(visitor: Visitor) -> date:
 
 
 async def _totals(visitor: Visitor, **query: str) -> JournalTotalList:
-    """Read the journal's totals, and add the tickets of cancelled events, which it counts as still sold."""
+    """Read the journal's totals, and add the ticket money of cancelled events to the refunds owed.
+
+    The journal itself counts the tickets of a cancelled event as still sold.
+    """
     totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals", **query)
     by_currency = {total.currency: total for total in totals.items}
     for task in (await visitor.api.read(OpenTasks, "/v1/tasks")).tasks:

@@ -197,9 +197,8 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         confirmation_name,
         people=0,
         who=test_orders_note,
-        money=_titles(
-            visitor, online_only_events
-        ),  # this confirmation shows event titles in place of an amount
+        # This confirmation shows event titles in place of an amount.
+        money=_titles(visitor, online_only_events),
     )
 
 

@@ -37,7 +37,10 @@ def person_page(event: str, registration: str) -> str:
 
 
 async def paid_events(visitor: Visitor, *named: str | None) -> list[EventOut]:
-    """The member's coming, recent and `named` events that take payments, the latest first."""
+    """Return the member's upcoming and recent events that take payments, the latest first.
+
+    `named` has the ids of further events to consider.
+    """
     events = await menu_events(visitor, [*filter(None, named)])
     return [event for event in events if event.payment and event.status != "draft"]
 

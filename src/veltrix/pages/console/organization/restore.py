@@ -1,8 +1,8 @@
 """The page that organizers see after the server was restored from a backup.
 
-A restore pauses ticket sales and draws (ticket lotteries), because recent orders may be missing. On this page
-the organizer resumes them or keeps the sales closed. Revoked access may have returned, so an owner also
-checks who has access, and confirms what the restore has suspended.
+A restore pauses ticket sales and draws, because recent orders may be missing. On this page the organizer
+resumes them or keeps the sales closed. Access that was revoked after the backup may be valid again, so an
+owner also checks who has access, and confirms what the restore has suspended.
 """
 
 from __future__ import annotations

@@ -18,7 +18,8 @@ from veltrix.ports.registration import NotificationPorts
 _SAVED_MAILS_SHOWN: Final = 25  # on one page, for which each mail is read and parsed
 
 _SIGN_IN_LINK: Final = re.compile(r"/console/sign-in/|/a/[^/\s]+/tickets")
-"""The links that sign in a member or a mailbox. Both may reach into other organizations."""
+"""Matches the links that sign in a member or the owner of a mailbox. Mails with such a link are hidden,
+because the link may give access to other organizations."""
 
 
 class SavedMailPages(PageGroup):
@@ -29,7 +30,7 @@ class SavedMailPages(PageGroup):
     @console_page("GET", "/saved-mails", "savedMails", Scope.ADMIN)
     async def page(self, visitor: Visitor) -> HttpResponse:
         deliveries = await self._search(visitor)
-        mails = [(each.notice, mail) for each in deliveries if (mail := await self._read(each))]
+        mails = [(delivery.notice, mail) for delivery in deliveries if (mail := await self._read(delivery))]
         has_more = len(deliveries) == _SAVED_MAILS_SHOWN
         return visitor.page(
             "saved_mails.html", mails=mails, before=deliveries[-1].place if has_more else None
@@ -50,6 +51,7 @@ class SavedMailPages(PageGroup):
         return await self._notification.deliveries.search(wanted, before, _SAVED_MAILS_SHOWN)
 
     async def _read(self, delivery: Delivery) -> MailPreview | None:
+        """Return the saved mail; None if there is none, or if it contains a sign-in link."""
         read = self.console.settings.current.read_saved_mail
         content = await read(delivery.notice.id) if read else None
         mail = self._notification.previews.parse(content) if content else None

@@ -95,7 +95,7 @@ class SellerPages(PageGroup):
 
 
 async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
-    """Saves the fields that were sent."""
+    """Save the fields that were sent."""
     seller = await seller_of(visitor)
     names = (name for names in _BRANDING_FIELDS.values() for name in names)
     try:

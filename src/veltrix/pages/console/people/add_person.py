@@ -177,7 +177,7 @@ def _field_of(pointer: str) -> str:
 
 
 def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:
-    """Whether any ticket type or extra has a price, considering only `keys` if given."""
+    """Whether any ticket type or add-on has a price, considering only `keys` if given."""
     return any(
         ticket_type.price.amount_minor
         for ticket_type in event.ticket_types

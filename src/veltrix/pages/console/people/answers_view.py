@@ -69,10 +69,10 @@ def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str)
 def _format_metadata(
     visitor: Visitor, registration: RegistrationOut, without: Container[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield each entry with its label, which names any author other than the organizer."""
-    words, trusted = visitor.text["columns"], organizers_metadata(registration)
+    """Yield the label and value of each metadata entry. The label says if the organizer is not its author."""
+    words, organizer_metadata = visitor.text["columns"], organizers_metadata(registration)
     for key, value in (registration.metadata or {}).items():
-        if key not in trusted:
+        if key not in organizer_metadata:
             has_author = key in (registration.metadata_authors or {})
             yield words["from_buyer" if has_author else "from_unknown"].format(key=key), value
         elif key not in without:

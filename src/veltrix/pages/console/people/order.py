@@ -83,7 +83,7 @@ class Order:
 
     @property
     def tickets(self) -> list[TicketOut]:
-        """The tickets that are not cancelled, excluding extras."""
+        """The tickets that are not cancelled, excluding add-ons."""
         return [
             ticket
             for ticket in self.registration.items
@@ -100,7 +100,7 @@ class Order:
     def title_of(self, ticket: TicketOut) -> str:
         """Return the names of the ticket's type, time slot and seat.
 
-        The slot alone names an add-on, and the seat alone a further member of a group.
+        The type is left out for an add-on with a time slot, and for a group's further member with a seat.
         """
         omits_type = (ticket.slot and ticket.addon_to) or (ticket.seat and ticket.part_of)
         return self.join_titles(None if omits_type else ticket.ticket_type, ticket.slot, ticket.seat)

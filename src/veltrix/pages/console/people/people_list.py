@@ -190,7 +190,7 @@ def shortcuts_of(
     waitlisted_count = sum(total.waiting for total in admission_totals)
     draw_ticket_count = count_draw_tickets(event, totals)
     # A shortcut is (label, count, filters). The default selection includes people on the waitlist or in a
-    # draw (ticket lottery). If there are any, "going" selects only confirmed and reserved ("held") orders.
+    # draw. If there are any, "going" selects only confirmed and reserved ("held") orders.
     attending_shortcut = (
         words["going"],
         sum(total.taken for total in admission_totals),

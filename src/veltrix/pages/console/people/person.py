@@ -168,8 +168,9 @@ def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
 
 
 async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
-    """Return the tickets and add-ons to which a partial refund can be attributed; empty unless there are
-    several.
+    """Return the number, label and price of each item to which a partial refund can be attributed.
+
+    The list is empty unless there are several such items.
     """
     tickets = [
         (
@@ -200,8 +201,8 @@ async def _confirmation(
     # A refund of more than is owed needs further choices, such as the ticket that it applies to.
     if balance and order.is_active and isinstance(amount, int) and abs(amount) > (balance.refund_minor or 0):
         if order.can_change:
-            # The checkbox `cost_less` lowers the order's price by the refund;
-            choice = "cost_less" if action == "paid" else ""  # without it, the refund becomes due again
+            # Ticking `cost_less` lowers the order's price by the refund. Otherwise the amount is due again.
+            choice = "cost_less" if action == "paid" else ""
             if action in ("paid", "give_back") and abs(amount) < balance.paid_minor:
                 tickets = await _refundable_tickets(visitor, order)
         elif confirmation_name in ("refund", "give_back") and abs(amount) < balance.paid_minor:
@@ -233,7 +234,7 @@ async def _confirmation(
         fields,
         confirmation_name,
         recipient_count,
-        who=(action in ("return", "return_all") and _givers(order)) or name,
+        who=(action in ("return", "return_all") and _previous_holder_names(order)) or name,
         money=money,
         choice=choice,
         note=note,
@@ -262,7 +263,7 @@ async def _erasure_confirmation(
     return ask_confirmation(visitor, order.event, fields, name, 0, who=person.name, money=money, note=note)
 
 
-def _givers(order: Order) -> str:
+def _previous_holder_names(order: Order) -> str:
     """Name the previous holders who get the refund, if the present holder has paid nothing."""
     payments = (order.payment and order.payment.money) or []
     names = [payment.paid_by.name or "" for payment in payments if payment.of_giver and payment.paid_by]
@@ -270,7 +271,7 @@ def _givers(order: Order) -> str:
 
 
 async def _is_removal_published(order: Order, queries: Queries) -> bool:
-    """Return whether the order is an entry in a draw (ticket lottery) that publishes removed entries."""
+    """Return whether the order is an entry in a draw that publishes removed entries."""
     view = await queries.event(order.event.id) if order.registration.status == "entered" else None
     return bool(view and view.event.spec.draw and view.event.spec.draw.publishes_removals)
 

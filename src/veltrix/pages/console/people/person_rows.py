@@ -140,7 +140,7 @@ class PersonRows:
         """Format the order's total if the row covers the whole order, or else the prices of the row's
         tickets.
         """
-        # These orders still wait for a free seat, an approval, a lottery or an e-mail verification.
+        # These orders still wait for a free seat, an approval, a draw or an e-mail verification.
         if not order.payment or order.status in ("waitlisted", "applied", "entered", "unverified"):
             return ""
         prices_minor = sum(ticket.price.amount_minor for ticket in tickets if ticket.status != "waiting")
@@ -169,7 +169,7 @@ class PersonRows:
             badges.append(_money_badge(self._visitor, balance, words))
         elif balance and owes and (status == "held" or balance.due_minor >= balance.total_minor):
             badges.append(Badge(words["unpaid"]))
-        # The order's position in the result of the draw (ticket lottery).
+        # The order's position in the result of the draw.
         if order.entry and order.entry.place:
             badges.append(Badge(words["place"].format(count=order.entry.place), "plain"))
         if order.needs_mail_code:

@@ -42,7 +42,6 @@ from veltrix.ports.access import Scope
 @dataclass(frozen=True, slots=True)
 class TicketRow:
     ticket: TicketOut
-    """The ticket."""
     title: str
     badge: Badge | None
     answers: QuestionAnswerPairs
@@ -97,7 +96,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         event=event,
         order=order,
         status=status_badge(visitor, status_of(event, registration)),
-        entry=_lottery_text(visitor, order),
+        entry=_draw_entry_text(visitor, order),
         menu=[*_menu(visitor, order), *_guest_erasures(visitor, order)],
         alerts=await alerts_of(visitor, order, history),
         lines=_ticket_lines(
@@ -114,8 +113,8 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
     )
 
 
-def _lottery_text(visitor: Visitor, order: Order) -> str:
-    """Describe the order's entry in the draw (ticket lottery); empty if it has no entry."""
+def _draw_entry_text(visitor: Visitor, order: Order) -> str:
+    """Describe the order's entry in the draw; empty if it has no entry."""
     entry = order.registration.entry
     status = order.registration.status
     words = visitor.text["draw"]
@@ -143,7 +142,7 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
             yield Action(words["release"], post={"action": "release"}, icon="clock")
         if order.event.series and not registration.pass_state:
             yield Action(words["change_date"], order.dialog("date"), icon="calendar")
-        # An order that has only entered the lottery has no tickets to transfer yet.
+        # An order that has only entered the draw has no tickets to transfer yet.
         if registration.status != "entered":
             yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
     elif may_write and order.view.contact:
@@ -167,7 +166,7 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
 
 
 def _guest_erasures(visitor: Visitor, order: Order) -> Iterator[Action]:
-    """Yield an erasure for each attendee with their own address, whose data outlives the buyer's erasure."""
+    """Yield an erase action for each guest with their own address. Erasing the buyer keeps their data."""
     if not visitor.api.may(Scope.WRITE):
         return
     for email, guest in order.guests.items():

@@ -20,7 +20,8 @@ from veltrix.pages.console.common.events import (
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.slot_rows import read_slot_rows
 
-_SLOT_FILTER_TIMES_MAX: Final = 100  # single times that a filter lists below their rows
+_SLOT_FILTER_TIMES_MAX: Final = 100
+"""The largest number of time slots that the filter lists individually."""
 
 _REGISTERED_STATUSES: Final = ("confirmed", "held", "waitlisted")
 ACTIVE: Final = (*_REGISTERED_STATUSES, "applied", "entered")
@@ -84,12 +85,12 @@ async def filter_fields(
     text = visitor.text
     words = visitor.text["people"]
     titles = _ticket_type_options(visitor, event)
-    extras = {
+    addons = {
         ticket_type.key: titles[ticket_type.key]
         for ticket_type in event.ticket_types
         if ticket_type.addon_to is not None
     }
-    tickets = {key: title for key, title in titles.items() if key not in extras}
+    tickets = {key: title for key, title in titles.items() if key not in addons}
     options_by_filter = {
         "status": {
             status: label
@@ -99,7 +100,7 @@ async def filter_fields(
         },
         "category": tickets if len(tickets) > 1 else {},
         "slot": await slot_options(visitor, event, chosen.get("slot", "")),
-        "addon": extras,
+        "addon": addons,
         "payment": dict(text["payment"]) if event.payment else {},
         "checked_in": {"true": words["came"], "false": words["not_came"]},
         "tag": {tag: tag for tag in sorted(tags, key=str.casefold)},
@@ -153,6 +154,7 @@ def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], n
 
 
 def _answers(visitor: Visitor, event: EventOut) -> Iterator[tuple[str, str]]:
+    """Yield the value and label of each option of the answer filter. A value looks like "diet:vegan"."""
     words = visitor.text["people"]
     for question in event.form.questions:
         answers = answer_labels(visitor, question)

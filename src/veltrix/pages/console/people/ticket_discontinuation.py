@@ -27,7 +27,7 @@ class TicketDiscontinuationPages(PageGroup):
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a preview job that cancels or converts the tickets, and redirect to it."""
         event = await read_event(visitor)
-        words = {
+        message_by_language = {
             language: {name: fields.get(f"{name}.{language}", "") for name in ("subject", "text")}
             for language in languages_of(visitor, event)
             if fields.get("with_message", "1")
@@ -36,7 +36,10 @@ class TicketDiscontinuationPages(PageGroup):
             "action": "move_tickets" if fields.get("to") else "cancel_tickets",
             "category": visitor.request.params["category"],
             "to": fields.get("to", ""),
-            "message": {language: text for language, text in words.items() if any(text.values())} or None,
+            "message": {
+                language: text for language, text in message_by_language.items() if any(text.values())
+            }
+            or None,
         }
         with on_problem(self._page, visitor, fields):
             path = f"/v1/events/{event.id}/actions"
@@ -51,7 +54,7 @@ class TicketDiscontinuationPages(PageGroup):
             raise Problem("not_found")
         totals = await summary_of(visitor, event.id)
         (type_totals,) = (total for total in totals.tickets if total.ticket_type == key)
-        is_extra = ticket_types[key].addon_to is not None
+        is_addon = ticket_types[key].addon_to is not None
         titles = price_step_titles(visitor, event)
         return visitor.page(
             "end_tickets.html",
@@ -64,7 +67,7 @@ class TicketDiscontinuationPages(PageGroup):
                 (other, titles[other])
                 for other, other_type in ticket_types.items()
                 if other != key
-                and (other_type.addon_to is not None) == is_extra
+                and (other_type.addon_to is not None) == is_addon
                 and other_type.admits == ticket_types[key].admits
             ],
             languages=languages_of(visitor, event),

@@ -116,14 +116,14 @@ def _has_tickets(order: RegistrationOut) -> bool:
 
 async def _application_alert(visitor: Visitor, order: Order) -> Alert:
     words = visitor.text["applications"]
-    seats = await read_seats(visitor, order.event)
+    availability = await read_seats(visitor, order.event)
     # An approval would give the applicant "seats" or a place on the "waitlist", or fail if both are "full".
-    outlook = outlook_of(order.event, seats, order.registration)
+    outlook = outlook_of(order.event, availability, order.registration)
     approve = Action(
         words["approve" if outlook == "seats" else "approve_waitlist"], post={"action": "approve"}
     )
     actions = [] if outlook == "full" else [approve]
-    free_seats_text = seats_left(visitor, order.event, seats)
+    free_seats_text = seats_left(visitor, order.event, availability)
     if order.registration.status == "declined":
         return Alert(words["still_approvable"], free_seats_text, actions, "plain")
     return Alert(

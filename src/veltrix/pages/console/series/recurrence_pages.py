@@ -232,6 +232,7 @@ def _event_subject(visitor: Visitor, event: EventOut) -> _FormSubject:
 
 
 def _weekly(subject: _FormSubject, count: int) -> Fields:
+    """Return the form fields for a weekly schedule with `count` dates."""
     weekly = fields_of(subject.recurrence._replace(rule="FREQ=WEEKLY"), subject.zone)
     return weekly | {"end": "count", "count": str(count)}
 
