@@ -15,7 +15,7 @@ from veltrix.ports.notification.notices import EMAIL, Delivery, NoticeFilter
 from veltrix.ports.notification.previews import MailPreview
 from veltrix.ports.registration import NotificationPorts
 
-_SAVED_MAILS_SHOWN: Final = 25  # on one page, for which each mail is read and parsed
+_SAVED_MAILS_SHOWN: Final = 25  # the page size, small because each mail must be read and parsed
 
 _SIGN_IN_LINK: Final = re.compile(r"/console/sign-in/|/a/[^/\s]+/tickets")
 """Matches the links that sign in a member or the owner of a mailbox. Mails with such a link are hidden,
