@@ -39,7 +39,7 @@ _MEDIA_TYPES: Final = {
 
 
 class _MemoryBytecodeCache(BytecodeCache):
-    """Compiled templates, shared in the process: compiling takes longer than everything else a page needs."""
+    """Caches compiled templates for the whole process, because compiling takes longer than rendering."""
 
     def __init__(self) -> None:
         self._code: dict[tuple[str, str], CodeType] = {}

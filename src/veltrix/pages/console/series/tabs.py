@@ -32,7 +32,8 @@ _FIRST_PAGE_ROWS: Final = 10
 _ROWS: Final = 50
 _SUMMED_AT_ONCE_MAX: Final = 50
 """For a series with more occurrences than this, the money totals are computed only on request."""
-_SERIES_PEOPLE_ROWS_MAX: Final = 2_000  # registrations that one page of a series' people reads
+_SERIES_PEOPLE_ROWS_MAX: Final = 2_000
+"""The most registrations that are read for one page of attendees."""
 _ACTIVE_STATUSES: Final = "confirmed,held,waitlisted"
 
 
@@ -74,8 +75,8 @@ class SeriesTabs(PageGroup):
         pass_sale = await visitor.api.read(PassSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
         series, model = whole_series.series, whole_series.model
-        # Passes and rebooking do not work with test payments, so the page warns (`practising`) if both are in
-        # use. Rebooking requires a deadline, and occurrences that are sold separately.
+        # Passes and rebooking do not work with test payments, so the page warns if both are in use.
+        # Rebooking requires a deadline, and occurrences that are sold separately.
         has_passes_or_rebooking = bool(pass_sale.event) or (
             series.changeable_until is not None and not series.only_together
         )
@@ -85,7 +86,7 @@ class SeriesTabs(PageGroup):
             here=whole_series.path,
             filters=_filters(visitor, whole_series, is_past),
             rows=[_date_row(visitor, whole_series, occurrence) for occurrence in page.items],
-            more=_next_page(page.next_cursor, is_past),
+            more=_next_page_url(page.next_cursor, is_past),
             settings=await settings_of(visitor, whole_series, pass_sale),
             practising=has_passes_or_rebooking
             and model is not None
@@ -132,7 +133,7 @@ class SeriesTabs(PageGroup):
             slots=await slot_options(visitor, whole_series.model) if whole_series.model else {},
             people=sorted(people.values(), key=lambda person: person.name.casefold()),
             is_complete=is_complete,
-            more=_next_page(page.next_cursor, is_past, q=search, slot=slot),
+            more=_next_page_url(page.next_cursor, is_past, q=search, slot=slot),
         )
 
     @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)
@@ -198,7 +199,7 @@ async def _dates(
     )
 
 
-def _next_page(cursor: str | None, is_past: bool, **query: str) -> str:
+def _next_page_url(cursor: str | None, is_past: bool, **query: str) -> str:
     return (
         f"?{urlencode(query | {'when': 'past' if is_past else 'upcoming', 'cursor': cursor})}"
         if cursor

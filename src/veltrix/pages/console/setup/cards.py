@@ -1,7 +1,8 @@
 """The page and dialogs for an event's sections of cards: its speakers, hosts and sponsors.
 
-The fields `section` and `card` have the keys of the edited entries. A form for a new entry brings a new key,
-so that submitting it twice adds one entry.
+A card shows one person or sponsor on the event's page. The form fields `section` and `card` contain the keys
+of the edited section and card. The form for a new entry already contains its key, so submitting the form
+twice adds only one entry.
 """
 
 from __future__ import annotations
@@ -80,6 +81,7 @@ class CardPages(PageGroup):
 
     @console_page("POST", "/events/{event}/settings/card", "saveSectionCard", Scope.WRITE)
     async def save_pass(self, visitor: Visitor) -> HttpResponse:
+        """Add or change a card."""
         edited = await _read(visitor)
         fields = _keys(visitor, "section", "card")
         with on_problem(_card_dialog, visitor, edited, fields):
@@ -99,7 +101,10 @@ async def _read(visitor: Visitor) -> EditedPresentation:
 
 
 async def _read_card_form(visitor: Visitor, fields: Fields) -> None:
-    """Add the submitted fields to `fields`. A picture is stored at once, so that a refusal keeps it."""
+    """Add the submitted fields to `fields`.
+
+    A picture is stored at once, so that it need not be uploaded again if another field is invalid.
+    """
     if not is_multipart(visitor.request):  # the review of translations sends no file
         fields |= await visitor.form()
         return
@@ -115,6 +120,7 @@ async def _read_card_form(visitor: Visitor, fields: Fields) -> None:
 
 
 def _keys(visitor: Visitor, *names: str) -> Fields:
+    """Read the named entry keys from the query string, and generate a new key for each missing one."""
     return {name: visitor.query.get(name) or visitor.new_key() for name in names}
 
 

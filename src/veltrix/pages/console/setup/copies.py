@@ -67,7 +67,8 @@ class CopyPages(PageGroup):
     async def copy(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a draft like this event, and show its checklist."""
         event = await read_event(visitor)
-        if fields.get("ends") == _suggested_times(event, visitor.fmt.now_ms)["ends"]:  # keep the length
+        # If the member did not edit the suggested end, the copy lasts as long as the original.
+        if fields.get("ends") == _suggested_times(event, visitor.fmt.now_ms)["ends"]:
             with suppress(ValueError, OverflowError):
                 ends = datetime.fromisoformat(fields.get("begins", "")) + time_between(
                     event.starts_at, event.ends_at
@@ -83,9 +84,14 @@ class CopyPages(PageGroup):
             body["title"] = merge_patch({}, body["title"])  # omits the removed translations
             copy_id = await create(visitor, body, key)
         except Problem as problem:
-            names = {"title": "title", "ends_at": "ends", "access_codes": "codes", "draw": "draw_closes"}
+            field_by_api_name = {
+                "title": "title",
+                "ends_at": "ends",
+                "access_codes": "codes",
+                "draw": "draw_closes",
+            }
             errors = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
-            faults = {names.get(name, "begins"): text for name, text in errors.items()}
+            faults = {field_by_api_name.get(name, "begins"): text for name, text in errors.items()}
             return await self._page(visitor, event, fields, problem, faults)
         branding = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
         if overrides := {

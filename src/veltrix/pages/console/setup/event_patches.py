@@ -81,7 +81,7 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
         "opens": _format_local_time(sale_period["opens_at"], zone),
         "closes": _format_local_time(sale_period["closes_at"], zone),
         "waitlist": str(event["waitlist"]["size"]) if event["waitlist"] else "",
-        # A draw allocates the tickets by lottery, optionally using a public randomness beacon.
+        # A draw allocates the tickets at random, optionally using a public randomness beacon.
         "draw": _checkbox_value(bool(draw)),
         "draw_closes": _format_local_time(draw.get("closes_at"), zone),
         "draw_beacon": _checkbox_value(draw.get("beacon", True)),
@@ -201,9 +201,7 @@ def _parse_rules(fields: Fields, event: _EventJson) -> Patch:
 
 
 def _default_draw_payment_days(event: _EventJson) -> int:
-    """Return the default days that winners of a draw (ticket lottery) have to pay: at least the bank
-    transfer period.
-    """
+    """Return the default payment period for a draw's winners, which is at least the bank transfer period."""
     transfer = (event["payment"] or {}).get("transfer")
     return max(limits.DRAW_PAYMENT_DAYS, int(transfer["days"]) if transfer else 0)
 

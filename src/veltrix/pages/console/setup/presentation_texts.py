@@ -1,4 +1,8 @@
-"""The dialog for each text of a presentation. The instructions also have fields for ticket types."""
+"""The dialog that edits one text of an event's presentation, such as the instructions for attendees.
+
+The dialog for the instructions also has fields for each ticket type: additional instructions and, for a
+hybrid event, a checkbox `join/<key>` that gives the type's holders the link for joining online.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ from veltrix.pages.console.common.ticket_types import ticket_types
 from veltrix.ports.access import Scope
 from veltrix.ports.presentation import TEXT_FIELDS
 
-_BY_TYPE: Final = "category_instructions"
+_TYPE_INSTRUCTIONS: Final = "category_instructions"
 
 
 class PresentationTextPages(PageGroup):
@@ -48,17 +52,18 @@ class _TextForm:
         self._current = {name: original_of(edited.stored[name])} | self._fields_of_types()
 
     def _fields_of_types(self) -> Fields:
-        """An event with one ticket type needs no such fields, unless they are in use."""
-        texts, named = self.edited.stored[_BY_TYPE], self.edited.stored["join_categories"]
-        has_several = len(self._keys) > 1
+        """Return the fields of each ticket type. A sole ticket type has them only if they are in use."""
+        texts, link_types = self.edited.stored[_TYPE_INSTRUCTIONS], self.edited.stored["join_categories"]
+        has_several_types = len(self._keys) > 1
         fields = {
-            f"{_BY_TYPE}/{key}": original_of(texts.get(key))
+            f"{_TYPE_INSTRUCTIONS}/{key}": original_of(texts.get(key))
             for key in self._keys
-            if has_several or key in texts
+            if has_several_types or key in texts
         }
-        if is_hybrid(self.edited.event) and (has_several or named == []):
-            is_for_all = named is None or (named and set(named).isdisjoint(self._keys))
-            fields |= {f"join/{key}": "1" if is_for_all or key in named else "" for key in self._keys}
+        if is_hybrid(self.edited.event) and (has_several_types or link_types == []):
+            # Everybody gets the link if it is not restricted, or if none of the listed types exists.
+            is_for_all = link_types is None or (link_types and set(link_types).isdisjoint(self._keys))
+            fields |= {f"join/{key}": "1" if is_for_all or key in link_types else "" for key in self._keys}
         return fields
 
     def render(self, submitted: Fields, problem: Problem | None = None) -> HttpResponse:

@@ -65,7 +65,7 @@ def fields_of(event: Mapping[str, Any]) -> Fields:
 
 
 def _checked_types(event: Mapping[str, Any], chosen: list[str]) -> list[str]:
-    """Return the comma-separated price steps of each chosen ticket type."""
+    """Return a checkbox name for each chosen ticket type: the keys of its price steps, joined by commas."""
     groups = step_groups(msgspec.convert(event, EventOut), chosen) if chosen else []
     return [",".join(keys) for keys in groups if keys[0] in chosen]
 

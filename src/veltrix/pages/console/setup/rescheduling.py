@@ -38,7 +38,7 @@ class PostponePages(PageGroup):
         if not has_confirmed(fields):
             return visitor.redirect(f"/console/events/{visitor.event_id}/postpone")
         path = f"/v1/events/{visitor.event_id}/postpone"
-        body = _announcement(fields)
+        body = _announcement_options(fields)
         if "held_days" in fields:
             body["held_days"] = [name.removeprefix("held.") for name in fields if name.startswith("held.")]
         with on_problem(_ask_to_postpone, visitor, fields):
@@ -53,7 +53,7 @@ async def _ask_to_postpone(visitor: Visitor, fields: Fields, problem: Problem | 
 
 
 def _series_and_source(visitor: Visitor, event: EventOut, fields: Fields) -> tuple[str | None, str]:
-    """Return the series, if its later occurrences move too, and the first event that moves."""
+    """Return the ids of the series and of the first event to move. The series is None if only one moves."""
     if isinstance(visitor.api, SeriesAsEventApi):
         return event.id, visitor.api.model.id
     return event.series if fields.get("later_dates") else None, event.id
@@ -74,10 +74,11 @@ async def read_impact(
     Return None if the patch is not purely a change of times, or if rescheduling is unavailable during an
     upgrade.
     """
-    resumes = event.postponed_at and "begins" in fields  # perhaps on the old date after all
+    # A postponed event may resume on its old date, in which case the patch is empty.
+    resumes = event.postponed_at and "begins" in fields
     series, source = _series_and_source(visitor, event, fields)
-    movable = {"starts_at", "ends_at", "time_zone"}
-    if not (patch or resumes) or patch.keys() - movable or not all(patch.values()):
+    time_fields = {"starts_at", "ends_at", "time_zone"}
+    if not (patch or resumes) or patch.keys() - time_fields or not all(patch.values()):
         return None
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
     query = _new_times(event, patch) | ({"all_upcoming": "true"} if series == event.id else {})
@@ -139,7 +140,7 @@ async def reschedule(
     visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], key: str
 ) -> HttpResponse | None:
     """Move the event, and return a redirect to its series if the form has included later occurrences."""
-    body = _new_times(event, patch) | _announcement(fields)
+    body = _new_times(event, patch) | _announcement_options(fields)
     body |= {name: name in fields for name in ("revalidate_tickets", "reopen", "open_sale_earlier")}
     series, source = _series_and_source(visitor, event, fields)
     if series:
@@ -150,7 +151,7 @@ async def reschedule(
     return visitor.redirect(f"/console/series/{series}", "later_change") if series and event.series else None
 
 
-def _announcement(fields: Fields) -> dict[str, Any]:
+def _announcement_options(fields: Fields) -> dict[str, Any]:
     return {
         "full_refund": "full_refund" in fields,
         "notify": fields.get("notify") != "no",

@@ -38,9 +38,13 @@ _INCLUDE_PREFIX: Final = "also."
 
 
 class _RefundTotals(NamedTuple):
+    """Formatted sums of money for the preview of a cancellation."""
+
     refund: str
     unsent: str
+    """What is not refunded, because it was charged back or its refund has failed before."""
     tickets: str
+    """The refund without the donations."""
     donations: str
 
 

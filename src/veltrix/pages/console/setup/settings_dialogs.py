@@ -135,7 +135,7 @@ def programme_days(visitor: Visitor, event: EventOut) -> Options:
 
 
 class DrawLocks(NamedTuple):
-    """The settings of a ticket lottery (draw) that can no longer be changed."""
+    """The settings of a draw that can no longer be changed."""
 
     terms: bool = False
     """Locks whether the event has a draw, and whether it uses the public randomness beacon."""

@@ -75,7 +75,7 @@ class SettingsSummary:
         languages = {*(self._event.languages or branding.languages), *self._event.title.values}
         if languages != {self._event.title.default}:
             sections["event"].append(self._translations_row())
-        # Approval and invitations are offered neither with a ticket lottery (draw) nor for recurring events.
+        # Approval and invitations are offered neither with a draw nor for recurring events.
         if self._event.draw:
             sections["sale"].append(self._dialog_row("draw", sentences.allocation()))
         elif not (self._is_whole_series or self._event.series):
@@ -99,7 +99,7 @@ class SettingsSummary:
             ", ".join(names.get(tag, tag) for tag in event.languages or self._visitor.offered_languages),
         )
         yield SummaryRow("look", say("look"), f"{self._event_path}/branding")
-        # The lottery is switched on here. Once it is on, its row is on the main page.
+        # A draw is switched on here. After that, its row is on the main page.
         if not (event.draw or self._is_whole_series or event.series):
             yield self._dialog_row("draw", self._sentences.allocation())
         yield self._dialog_row("passing", say("passing_on" if event.passing_on else "no_passing_on"))
@@ -235,6 +235,7 @@ class SettingsSummary:
         event = self._event
         if event.answers_kept_days is None or event.postponed_at:
             return self._sentences.say("answers_kept")
-        end = event.changed_at if event.undated else event.end_time  # its last change is the cancellation
+        # An undated event that is not postponed is cancelled, and the cancellation was its last change.
+        end = event.changed_at if event.undated else event.end_time
         day = (datetime.fromisoformat(end) + timedelta(days=event.answers_kept_days)).date()
         return self._sentences.say("answers_deleted", day=self._visitor.fmt.day(day, event.time_zone))

@@ -23,16 +23,22 @@ def code_request_body(code: Code) -> dict[str, Any]:
 def parse_code_row(
     row: Row, existing: dict[str, Any], currency: str, zone: str, *, may_skip_groups: bool
 ) -> dict[str, Any]:
-    """Apply a row's changes to a code, except for the ticket types to which it applies."""
+    """Apply a row's changes to a code, except for the ticket types to which it applies.
+
+    `may_skip_groups` says whether the rules version lets a discount exclude group tickets.
+    """
     code = dict(existing)
     if row.changed("label"):
         code["label"] = row.text("label")
     if row.changed("kind", "value"):
         code["discount"] = discount = _discount(row, currency)
-        if discount and _is_price(discount):
-            # A price is meant for one person. A price that the code already had keeps its reach.
-            before = existing["discount"] or {}
-            discount["skips_groups"] = before.get("skips_groups", may_skip_groups and not _is_price(before))
+        if discount and _sets_fixed_price(discount):
+            # A fixed price is meant for one person, so by default it does not apply to group tickets. If the
+            # code already had a fixed price, its choice about group tickets is kept.
+            old_discount = existing["discount"] or {}
+            discount["skips_groups"] = old_discount.get(
+                "skips_groups", may_skip_groups and not _sets_fixed_price(old_discount)
+            )
     if row.changed("until"):
         code["closes_at"] = row.instant("until", zone)
     # A single code has a limit of `uses`, and a batch has a `count` of single-use codes.
@@ -43,7 +49,7 @@ def parse_code_row(
     return code
 
 
-def _is_price(discount: dict[str, Any]) -> bool:
+def _sets_fixed_price(discount: dict[str, Any]) -> bool:
     """Whether the discount gives a fixed price, or makes tickets free."""
     return discount.get("price_minor") is not None or discount.get("percent") == 100
 

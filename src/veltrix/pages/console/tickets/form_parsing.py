@@ -249,11 +249,11 @@ class TicketTypesParser:
         """
         self._error_fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.integer(name)
-        item_count = people_per_ticket(row.top_level_row) or 1
+        people_count = people_per_ticket(row.top_level_row) or 1
         seats_pool = self._seats_pool(row.top_level_row.text("key"))
         shared_pool = self.pools.get(row.text("area") or seats_pool)
         if isinstance(capacity, int):
-            capacity *= item_count
+            capacity *= people_count
             is_new_quantity = name == "seats" and row.prefix.startswith("t") and row.changed(name)
             shared_seats = shared_pool and shared_pool["capacity"]
             if is_new_quantity and isinstance(shared_seats, int) and capacity >= shared_seats:
@@ -267,7 +267,7 @@ class TicketTypesParser:
         type_keys = (stored_step.key for stored_step in self._event.ticket_types if pool in stored_step.pools)
         sold = sum(self._sales.taken.get(key, 0) for key in type_keys)
         if isinstance(capacity, int) and capacity < sold:
-            capacity = ParseFailure("fewer_than_sold", count=sold // item_count)
+            capacity = ParseFailure("fewer_than_sold", count=sold // people_count)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
     def _delete(self, row: Row, stored_type: SteppedTicketType | None) -> bool:

@@ -41,7 +41,8 @@ from veltrix.pages.console.tickets.form_parsing import (
 )
 from veltrix.pages.console.tickets.form_values import Row, default_text
 
-_GROUP_TICKETS_PER_ORDER: Final = 3  # what the console allows when it raises the limit for a group ticket
+_GROUP_TICKETS_PER_ORDER: Final = 3
+"""How many group tickets fit into one order after the console has raised the order limit for them."""
 
 _CODE_FIELD_BY_LETTER: Final = {"c": "access_codes", "b": "code_batches"}
 """The API field for each prefix letter of the form's code rows."""

@@ -1,7 +1,8 @@
-"""Fits newly typed times to a published row of slots, and asks before doubtful times go on sale.
+"""Applies the times that an organizer typed to a published row of slots, and asks about likely mistakes.
 
-Orders refer to slots by number, so a published row never loses a slot. Its form lists only the open slots,
-and the surplus ones stay in the row as cancelled slots.
+A row is the bookable times of one programme item. Orders refer to slots by number, so a published row never
+loses a slot. Its form lists only the open slots. A slot that the organizer removes from that list stays in
+the row as a cancelled (`closed`) slot, and is marked as `surplus`.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from veltrix.pages.console.tickets.slot_forms import is_private
 from veltrix.pages.console.tickets.slot_times import RowTimes
 
 _MINUTE_MS: Final = 60_000
-_QUESTION: Final = "doubtful_slots"
+_CONFIRMATION_NAME: Final = "doubtful_slots"
 
 
 def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> RowTimes:
@@ -35,20 +36,22 @@ def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> 
         return typed
     numbers = map(slot_number, row.slots)
     starts_ms = list(map(start_ms, row.slots)) if _stays_in_place(row, typed) else _moved_starts(row, typed)
-    wanted = set(typed.starts_ms)
-    closed = sorted(number for number, at_ms in zip(numbers, starts_ms, strict=True) if at_ms not in wanted)
-    all_ms = sorted(wanted.union(starts_ms))
+    typed_ms = set(typed.starts_ms)
+    closed = sorted(number for number, at_ms in zip(numbers, starts_ms, strict=True) if at_ms not in typed_ms)
+    all_ms = sorted(typed_ms.union(starts_ms))
     # A cancelled slot may come first, even on the date before the first typed time.
     first, first_typed = (local_time(times[0], event.time_zone) for times in (all_ms, typed.starts_ms))
     day_start = _period(event, typed)[0]
-    dates_later = typed.item_fields.get("next_date", is_night(first_typed[11:16], day_start))
-    dates_later -= (datetime.fromisoformat(first_typed[:10]) - datetime.fromisoformat(first[:10])).days
-    if dates_later < 0 or not _is_rising(starts_ms):
+    days_after_item_day = typed.item_fields.get("next_date", is_night(first_typed[11:16], day_start))
+    days_after_item_day -= (
+        datetime.fromisoformat(first_typed[:10]) - datetime.fromisoformat(first[:10])
+    ).days
+    if days_after_item_day < 0 or not _is_rising(starts_ms):
         raise invalid_body(FieldFault("/times", "slots_missing", {"given": row.settings.key}))
     times = RowTimes.of(all_ms, typed.slot_fields["minutes"], first[11:16])
     times.item_fields["day"] = typed.item_fields["day"]
-    if dates_later != is_night(first[11:16], day_start):
-        times.item_fields["next_date"] = bool(dates_later)
+    if days_after_item_day != is_night(first[11:16], day_start):
+        times.item_fields["next_date"] = bool(days_after_item_day)
     times.slot_fields.update(day=typed.slot_fields["day"], closed=closed)
     cancelled = set(row.settings.closed).difference(row.settings.surplus)
     if surplus := [number for number in closed if number not in cancelled]:
@@ -58,17 +61,21 @@ def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> 
 
 def _stays_in_place(row: SlotRowView, typed: RowTimes) -> bool:
     """Whether times were only added or removed, so that no booking has to move."""
-    wanted, open_ms = set(typed.starts_ms), set(map(start_ms, row.open_slots))
-    all_ms = wanted.union(map(start_ms, row.slots))
-    keeps_bookings = all(start_ms(slot) in wanted for slot in row.open_slots if slot.taken)
-    is_correction = len(wanted) < len(open_ms) and keeps_bookings and bool(wanted & open_ms)
-    is_addition = open_ms <= wanted and typed.slot_fields["minutes"] == row.settings.minutes
+    typed_ms, open_ms = set(typed.starts_ms), set(map(start_ms, row.open_slots))
+    all_ms = typed_ms.union(map(start_ms, row.slots))
+    keeps_bookings = all(start_ms(slot) in typed_ms for slot in row.open_slots if slot.taken)
+    is_correction = len(typed_ms) < len(open_ms) and keeps_bookings and bool(typed_ms & open_ms)
+    is_addition = open_ms <= typed_ms and typed.slot_fields["minutes"] == row.settings.minutes
     fits = max(all_ms) - min(all_ms) < limits.SLOT_ROW_MINUTES_MAX * _MINUTE_MS
-    return fits and (wanted <= open_ms or is_addition or is_correction)
+    return fits and (typed_ms <= open_ms or is_addition or is_correction)
 
 
 def _moved_starts(row: SlotRowView, typed: RowTimes) -> list[int]:
-    """Give the open slots the typed times in order. The others shift along, or follow their predecessors."""
+    """Return the new start of each slot. The open slots get the typed times in order.
+
+    The other slots move as far as the first shown slot. If that would change the order, each of them starts
+    one minute after its predecessor.
+    """
     new_ms = dict(zip((slot.key for slot in row.open_slots), typed.starts_ms, strict=False))
     shift_ms = typed.starts_ms[0] - start_ms(row.shown_slots[0])
     starts_ms = [new_ms.get(slot.key, start_ms(slot) + shift_ms) for slot in row.slots]
@@ -83,6 +90,7 @@ def _is_rising(starts_ms: list[int]) -> bool:
 
 
 def _period(event: EventOut, times: RowTimes) -> tuple[str, str]:
+    """Return the start and end of the row's day or, if the row has no day, of the event."""
     period = next((day for day in event.days if day.key == times.slot_fields["day"]), None) or event
     return period.starts_at, period.ends_at
 
@@ -92,13 +100,14 @@ def ask_about_doubtful_times(
 ) -> HttpResponse | None:
     """Ask for a confirmation of the new slots that are outside the event, overlap or were cancelled.
 
-    A new event (None) takes its times from its slots, so the doubtful ones are those at night.
+    `event` is None for a new event, which takes its times from its slots. Slots at night are then doubtful.
+    Return None if no slot is doubtful, or if the organizer has already confirmed.
     """
-    if _QUESTION in fields.get("sure", ""):
+    if _CONFIRMATION_NAME in fields.get("sure", ""):
         return None
     zone = event.time_zone if event else fields["time_zone"]
     length_ms = times.slot_fields["minutes"] * _MINUTE_MS
-    known = (
+    unchanged_ms = (
         set(map(start_ms, row.open_slots))
         if row and row.settings.minutes == times.slot_fields["minutes"]
         else set()
@@ -106,14 +115,16 @@ def ask_about_doubtful_times(
     doubts = {start_ms(slot): "reopened" for slot in row.slots if row.is_closed(slot)} if row else {}
     if is_private(FormValues(fields, original={})):
         for pair in pairwise(times.starts_ms):
-            is_known = row and row.settings.exclusive and known.issuperset(pair)
+            is_known = row and row.settings.exclusive and unchanged_ms.issuperset(pair)
             if pair[1] < pair[0] + length_ms and not is_known:
                 doubts |= dict.fromkeys(pair, "overlapping")
     if event:
         starts, ends = _period(event, times)
         first_ms, last_ms = instant_ms(starts, zone), end_ms(starts, ends, zone) - length_ms
         doubts |= {
-            at_ms: "outside" for at_ms in set(times.starts_ms) - known if not first_ms <= at_ms <= last_ms
+            at_ms: "outside"
+            for at_ms in set(times.starts_ms) - unchanged_ms
+            if not first_ms <= at_ms <= last_ms
         }
     else:
         doubts |= {at_ms: "night" for at_ms in times.starts_ms if local_time(at_ms, zone)[11:16] < MORNING}
@@ -123,4 +134,4 @@ def ask_about_doubtful_times(
         for at_ms in times.starts_ms
         if at_ms in doubts
     ]
-    return ask_confirmation(visitor, event, fields, _QUESTION, 0, lines=lines) if lines else None
+    return ask_confirmation(visitor, event, fields, _CONFIRMATION_NAME, 0, lines=lines) if lines else None

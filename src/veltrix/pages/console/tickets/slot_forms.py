@@ -78,12 +78,13 @@ def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, st
 
 
 def is_private(form: FormValues) -> bool:
+    """Whether the form makes the slots exclusive, so that one order books a whole slot."""
     # The dialog hides the choice for add-ons, but still submits it.
     return bool(form.text("exclusive")) and form.text("kind") not in (AS_ADDON, SLOTS_ONLY)
 
 
 def row_settings(form: FormValues, times: RowTimes) -> _Body:
-    """Return the times and places of a room or host, as the API's `slots` has them. Raises `Problem`."""
+    """Return a row's times and capacity, as fields of the API's `slots` object. Raises `Problem`."""
     capacity = parse_bounded_count("capacity", form.text("capacity"), limits.CAPACITY_MAX)
     settings = times.slot_fields | {"capacity": capacity}
     if not is_private(form):

@@ -65,10 +65,12 @@ class SlotPages(PageGroup):
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         all_rows = (await read_slot_rows(visitor, event)).values()
-        named = await _named_slots(
+        ever_booked = await _ever_booked_keys(
             visitor, event, [slot for row in all_rows if not row.open_slots for slot in row.slots]
         )
-        rows = [row for row in all_rows if row.open_slots or any(slot.key in named for slot in row.slots)]
+        rows = [
+            row for row in all_rows if row.open_slots or any(slot.key in ever_booked for slot in row.slots)
+        ]
         booked = [slot for row in rows if row.settings.exclusive for slot in row.slots if slot.taken]
         # The first ticket in each exclusive slot names the party.
         parties = {
@@ -113,9 +115,10 @@ class SlotPages(PageGroup):
         event = await read_event(visitor)
         rows = await read_slot_rows(visitor, event)
         row = _row_in_path(visitor, rows)
-        named = await _named_slots(visitor, event, list(filter(row.is_closed, row.slots)))
+        ever_booked = await _ever_booked_keys(visitor, event, list(filter(row.is_closed, row.slots)))
         row = row._replace(
-            slots=[slot for slot in row.slots if slot.key in named or not row.is_closed(slot)] or row.slots
+            slots=[slot for slot in row.slots if slot.key in ever_booked or not row.is_closed(slot)]
+            or row.slots
         )
         bookings = defaultdict(list)
         for booking in await _bookings(visitor, event, row.slots):
@@ -224,8 +227,8 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
         await patch_event(visitor, event, patch, fields)
 
 
-async def _named_slots(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> set[str]:
-    """Return the keys of those slots that any order names. Pages hide the other cancelled slots."""
+async def _ever_booked_keys(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> set[str]:
+    """Return the keys of the slots with a current or ended booking. Other cancelled slots are hidden."""
     return {booking.slot for booking in await _bookings(visitor, event, slots, with_ended=True)}
 
 

@@ -1,4 +1,4 @@
-"""Converts between the times in the console's form for a room or host and the API's fields.
+"""Converts between the times in the console's form for a row of slots and the API's fields.
 
 The field `times` lists starts and periods. With 30 `minutes` and a `pause` of 15, "10:00-12:00, 14:00" gives
 slots at 10:00, 10:45, 11:30 and 14:00. The day is one of the event's listed days or, if the event lists none,
@@ -25,7 +25,8 @@ from veltrix.pages.console.common.slot_rows import SlotRowView, start_ms
 from veltrix.pages.console.tickets.form_values import Row
 from veltrix.pages.console.tickets.hall_edits import parse_bounded_count
 
-_LISTED_SLOT_TIMES_MAX: Final = 6  # the console shows more evenly spaced start times as a period
+_LISTED_SLOT_TIMES_MAX: Final = 6
+"""The most evenly spaced slots that the form lists one by one. A longer run is shown as a period."""
 
 _DAY: Final = timedelta(days=1)
 _MINUTE_MS: Final = 60_000

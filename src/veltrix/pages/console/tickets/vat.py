@@ -60,7 +60,7 @@ class VatPages(PageGroup):
             msgspec.to_builtins(event.ticket_types)
         )
         if is_unchanged and fields.get("keep_sold_vat") == "":
-            # Only a new rate corrects sales: the choice is preselected, and a correction mails invoices.
+            # Correcting sold tickets is preselected and mails invoices, so it requires a changed rate.
             return await _page(visitor, event, fields, notice=visitor.text["tickets"]["vat_unchanged"])
         try:
             if details and error_field == "exempt":
@@ -84,7 +84,7 @@ async def ask_about_sold(
         if body["key"] in stored and _changes_vat(stored[body["key"]], body)
     }
     if "change_vat" in fields.get("sure", "") or not (
-        options := await _sold_options(visitor, event, changed)
+        options := await _sold_vat_options(visitor, event, changed)
     ):
         return None
     return ask_confirmation(
@@ -95,11 +95,11 @@ async def ask_about_sold(
         people=0,
         choice="keep_sold_vat",
         options=options,
-        note=await _skipped_dates(visitor, event),
+        note=await _skipped_dates_note(visitor, event),
     )
 
 
-async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) -> list[tuple[str, str]]:
+async def _sold_vat_options(visitor: Visitor, event: EventOut, type_keys: set[str]) -> list[tuple[str, str]]:
     """Return the values and labels for `keep_sold_vat`, if paid tickets of these types were sold."""
     paid_keys = type_keys.intersection(
         key for ticket in ticket_types(event) if ticket.may_cost for key in ticket.keys
@@ -110,13 +110,13 @@ async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) 
     sold = sum(total.taken for total in totals if total.ticket_type in paid_keys)
     words = visitor.text["questions"]["choices"]
     is_series = event.series or isinstance(visitor.api, SeriesAsEventApi)
-    if is_series and event.status != "draft":  # the change may reach other dates, and passes
+    if is_series and event.status != "draft":  # the change may also affect other occurrences and passes
         return [("", words["correct_all_vat"]), ("1", words["keep_sold_vat"])]
     return [("", words["correct_vat"].format(count=sold)), ("1", words["keep_sold_vat"])] if sold else []
 
 
-async def _skipped_dates(visitor: Visitor, event: EventOut) -> str:
-    """Name the dates with sales that a whole series' new VAT does not reach."""
+async def _skipped_dates_note(visitor: Visitor, event: EventOut) -> str:
+    """Return a note on the occurrences with sales that keep their VAT if the series' rate changes, or ""."""
     if not isinstance(visitor.api, SeriesAsEventApi):
         return ""
     now = local_time(visitor.fmt.now_ms, event.time_zone)
@@ -140,6 +140,7 @@ async def _skipped_dates(visitor: Visitor, event: EventOut) -> str:
 
 
 async def _keeps_vat(visitor: Visitor, model: EventOut, date: SeriesDateOut, now: str) -> bool:
+    """Whether an occurrence is cancelled, has begun, or was given a VAT rate of its own."""
     if date.status == "cancelled" or (date.starts_at < now and not date.undated):
         return True
     return date.by_hand and vat_rate(
@@ -198,10 +199,10 @@ async def _page(
         faults=faults or {},
         notice=notice,
         own_rates=[text_of(ticket.last.title, visitor) for ticket in types_with_other_vat(event)],
-        sold_options=await _sold_options(
+        sold_options=await _sold_vat_options(
             visitor, event, {kind.key for kind in event.ticket_types if not kind.is_donation}
         ),
-        skipped_dates=await _skipped_dates(visitor, event),
+        skipped_dates=await _skipped_dates_note(visitor, event),
         asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),
         tax_hint=await receipts_hint(visitor),
     )

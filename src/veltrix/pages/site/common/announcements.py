@@ -74,20 +74,22 @@ def _announce_cancelled_slots(access: RegistrationAccess, fmt: Formatter) -> lis
     event, order = access.cached_event.event, access.registration
     closed = closed_slots(event.spec, order)
     items = order.with_addons(access.ticket_number) if access.ticket_number else order.places(with_ended=True)
-    # A ticket that has a fee, or that went to another person or date, had left its slot before.
-    lost = [
+    # An item with a cancellation fee, a transfer or a rebooking had left its slot before it was cancelled.
+    affected_items = [
         item
         for item in items
         if item.slot in closed and not (item.kept_minor or item.passed_on or item.rebooked)
     ]
-    if not lost or order.status is RegistrationStatus.EXPIRED:
+    if not affected_items or order.status is RegistrationStatus.EXPIRED:
         return []
     headline = texts(fmt.language, "mails")["shared"]["slot_cancelled"]
-    label = slots_label(event.spec, (item.slot for item in lost if item.slot), fmt)
-    return [Announcement(headline, note_for(event, lost), label)]
+    label = slots_label(event.spec, (item.slot for item in affected_items if item.slot), fmt)
+    return [Announcement(headline, note_for(event, affected_items), label)]
 
 
 class HolderAnnouncements:
+    """Loads the announcements for the pages of a registration or a ticket."""
+
     def __init__(self, links: Links, pins: PinnedMessages, previews: Previews) -> None:
         self._links = links
         self._pins = pins

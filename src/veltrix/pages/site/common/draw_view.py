@@ -1,4 +1,4 @@
-"""View models and status texts for a draw (a lottery for tickets) on event and order pages.
+"""View models and status texts for a draw, which allocates tickets at random, on event and order pages.
 
 Until a deadline, each order is only an entry in the draw. It gets on the list of participants (`listed`) if
 it is placed, and its e-mail address verified, in time. The draw then gives each listed entry a random rank

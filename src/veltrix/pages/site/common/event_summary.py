@@ -76,13 +76,13 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
         if item.slots and (
             item.slots.count > 1 or not spec.is_addon_row(item.slots) or item_slots(spec, item)[0].is_closed
         ):
-            continue  # closed, or shown in the checkout (repeated slots and entry times)
+            continue  # a cancelled slot is not listed, and only the checkout shows slots to choose from
         parts = (item.details, item.slots.place if item.slots else None)
         details = " · ".join(part.best(language) for part in parts if part)
         day = item_date(spec, item)
         starts_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
         days.setdefault(day, []).append((item.time, item.title.best(language), details, starts_ms))
-    names_days = (
+    shows_dates = (
         len(days) > 1 or len(spec.days) > 1 or spec.planned_end_ms() - spec.planned_start_ms() > limits.DAY_MS
     )
     held_dates = {local_day(day.planned_start_ms(spec.time_zone), spec.time_zone) for day in spec.held_days()}
@@ -91,4 +91,4 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
         text = fmt.day(day, weekday=True)
         return text if spec.has_date() or day in held_dates else abandoned_text(text, language)
 
-    return [ProgrammeDay(heading(day) if names_days else "", items) for day, items in days.items()]
+    return [ProgrammeDay(heading(day) if shows_dates else "", items) for day, items in days.items()]

@@ -107,7 +107,7 @@ class EventPageView(NamedTuple):
     names: bool
     """Whether the form asks for the name of each ticket's attendee."""
     draw: DrawView | None
-    """The lottery that allocates the tickets, if any."""
+    """The draw that allocates the tickets, if any."""
     announcements: list[Announcement]
 
     @property
@@ -117,7 +117,7 @@ class EventPageView(NamedTuple):
 
     @property
     def is_single_choice(self) -> bool:
-        """Whether an order has one ticket, and no donation can join it."""
+        """Whether an order is limited to one ticket, and no donation is on sale."""
         return self.tickets_max == 1 and all(ticket.admits for ticket in self.on_sale)
 
     @property
@@ -239,7 +239,7 @@ def _ticket_type_views(
 ) -> list[TicketTypeView]:
     if not awaits_draw(event):
         return TicketTypeViewBuilder(event.spec, language, now_ms, pools, waiting, code).views()
-    # Everybody may enter a lottery, so treat all seats as free and show no notes on availability.
+    # Everybody may enter a draw, so treat all seats as free and show no notes on availability.
     empty_pools = [replace(pool, free=pool.capacity) for pool in pools]
     views = TicketTypeViewBuilder(event.spec, language, now_ms, empty_pools, 0, code).views()
     return [view._replace(note="") if view.offer in ON_SALE else view for view in views]

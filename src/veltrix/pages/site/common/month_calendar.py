@@ -24,6 +24,7 @@ class MonthCalendar(NamedTuple):
     before: str
     """The previous month that has occurrences, if any."""
     after: str
+    """The next month that has occurrences, if any."""
 
 
 def requested_month(request: HttpRequest) -> str:

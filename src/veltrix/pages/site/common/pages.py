@@ -169,7 +169,7 @@ class Pages:
             decided = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
         if decided is None:
             position = self._submitter.gateway.progress[receipt.partition].queue_position(receipt.offset)
-            is_entry = "entry" in lenient_query(request.scope)  # in a lottery, queue position is irrelevant
+            is_entry = "entry" in lenient_query(request.scope)  # the queue position is irrelevant in a draw
             return self.page(request, "place_in_line.html", place=position, is_entry=is_entry)
         if decided.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")

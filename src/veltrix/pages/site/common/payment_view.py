@@ -143,7 +143,7 @@ class CancellationPreview(NamedTuple):
     reassigned_minor: int
     """The amount that would pay for the remaining tickets instead, including their lost discount."""
     donated_minor: int
-    """What would stay of the donations that end."""
+    """The amount that the organizer would keep of the cancelled donations."""
 
     @property
     def refunds_anything(self) -> bool:

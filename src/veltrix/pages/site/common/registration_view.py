@@ -184,7 +184,7 @@ class RegistrationPageView(NamedTuple):
     is_approved: bool
     invitation: str  # the invitation link with which an expired order can be placed again
     order_again: str  # the label of the "order again" link; empty unless the reservation was lost
-    entry: EntryView | None  # the order's entry in a draw (ticket lottery)
+    entry: EntryView | None  # the order's entry in a draw
 
     @property
     def has_several_people(self) -> bool:
@@ -486,7 +486,7 @@ class RegistrationViewBuilder:
         ]
 
     def _missing_answers(self) -> list[str]:
-        """The other required questions that the reader still has to answer."""
+        """The labels of the required questions, other than uploads, that the reader still has to answer."""
         data = self._personal_data
         return [
             question.label.best(self._language)

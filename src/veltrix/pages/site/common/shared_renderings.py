@@ -19,7 +19,7 @@ from veltrix.domain import limits
 T = TypeVar("T")
 SECOND_MS: Final = 1_000
 MINUTE_MS: Final = 60_000
-_DELIMITER: Final = "\0"  # which user input never contains
+_DELIMITER: Final = "\0"  # encloses a placeholder; user input never contains this character
 
 
 class PeriodCache(Generic[T]):

@@ -45,9 +45,7 @@ class TransferredTickets:
         self._booked_occurrences = booked_occurrences
 
     async def of(self, access: RegistrationAccess) -> list[OrderPart]:
-        """Return the registrations with tickets that the visitor transferred; none for a single-ticket
-        link.
-        """
+        """Return the registrations with tickets that the visitor transferred; none for a ticket's link."""
         if access.ticket_number is not None:
             return []
         return await self.of_order(OrderPart(access.cached_event.event, access.registration, access.order))
@@ -58,6 +56,7 @@ class TransferredTickets:
             return []
         is_holder = origin.order == order_of(origin.registration)
         parts = await self._split_from(origin, is_origin=True) if is_holder else [origin]
+        # The loop also visits the parts that it appends, and so follows chains of transfers.
         for part in parts:
             if len(parts) < limits.TRANSFERS_FOLLOWED_MAX:
                 is_origin = part is origin

@@ -198,28 +198,32 @@ class Checkout:
         }
         if self.is_donation:
             self.page = for_donors(page_view, self._spec)
-        elif online_types and not set(online_types).isdisjoint(self.steps):  # the link needs a payment
+        elif online_types and not set(online_types).isdisjoint(self.steps):
+            # Online attendees get the link to join only after paying, so they cannot pay at the door.
             self.page = without_door(page_view)
         self._addons_fit = assign_addons(self.values, admission_types, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
     def _may_ask_attendance(self) -> bool:
-        """The choice is for one person, and must change nothing else in the form."""
+        """Whether the form can simply ask if the visitor attends in person or online.
+
+        That requires an order for one person, and the same questions and approval for all ticket types.
+        """
         if not self.online_types or len(self.page.tickets) == 1 or self._spec.hall or not self._is_plain:
             return False
         if "step" in self.values or "invitation" in self.values or self.values.get("redraw") == "tickets":
             return False
         if requested_ticket_count(self.values, limits.TICKETS_PER_REGISTRATION_MAX) > 1:
             return False
-        forms = {
+        distinct_forms = {
             (
                 ticket.needs_approval,
                 *(asked.key for asked in ticket_questions(self._spec.form, (ticket.key,))),
             )
             for ticket in self.page.on_sale
         }
-        return len(forms) == 1
+        return len(distinct_forms) == 1
 
     @cached_property
     def _max_items(self) -> int:
@@ -495,7 +499,7 @@ class Checkout:
         ]
         chosen = addon_slots(self.values, index, self._spec)
         groups = []
-        if self.values.get("redraw") != "total":  # the script takes only the summary from that page
+        if self.values.get("redraw") != "total":  # a script that updates the total needs no slot options
             picker = SlotPicker(self.view, self._fmt)
             groups = picker.addon_groups(
                 f"s{index}.t.", form.ticket_type, addons, {slot.key for slot in chosen}
@@ -604,7 +608,7 @@ class Checkout:
 
     @property
     def promises(self) -> dict[str, str]:
-        """The hidden fields that replace `gets` in a form with a choice of ticket type."""
+        """The hidden fields that record whether the page promised a seat or the waitlist, by ticket type."""
         return {
             f"gets.{ticket.key}": "waitlist" if would_be_waitlisted(self.view, [ticket.key]) else "seat"
             for ticket in self.page.on_sale

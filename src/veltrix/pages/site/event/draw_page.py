@@ -1,4 +1,4 @@
-"""The pages that explain a draw (a ticket lottery) and let the visitor's browser verify its result.
+"""The pages that explain a draw for tickets, and let the visitor's browser verify its result.
 
 The server first publishes the hash of a secret, the commitment. When the draw closes, it publishes the list
 of entries (the orders that take part). The entries are then ranked using the secret and a later random value

@@ -46,7 +46,7 @@ class EmbeddedPages:
         return await self._event_or_series(request)
 
     async def _event_or_series(self, request: HttpRequest) -> HttpResponse:
-        """For a series, both frames list the dates."""
+        """Serve the event's page or, if the path names a series, the list of its occurrences."""
         if not is_id(SERIES, series_id := request.params["event"]):
             return await self._event_pages.event(request)
         if not (organizer := await self._lists.series.store.slugs.organizer_of(series_id)):

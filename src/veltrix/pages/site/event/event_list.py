@@ -56,7 +56,7 @@ from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
 _LISTED_PICTURES_MAX: Final = 50
-"""Later events of a public list get their default cover, which needs no lookup."""
+"""The most events in a list whose own picture is looked up. The others get the organizer's branding."""
 
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
 _REFRESH_INTERVAL: Final = timedelta(hours=1)
@@ -84,7 +84,7 @@ class ListedEvent(NamedTuple):
     when: str
     place: str
     note: str
-    """A remark, such as why the sale is closed, when it opens, or when its ticket lottery closes."""
+    """A remark, such as why the sale is closed, when it opens, or when its draw closes."""
     picture: str
     """The URL of an uploaded picture. If it is empty, the generated SVG in `cover` is shown."""
     cover: Markup
@@ -240,7 +240,7 @@ class PublicEventListPages:
             ):
                 branding = await self._brandings.find(organizer)
                 organizers.append((branding.alias or organizer, branding.name or organizer))
-            await asyncio.sleep(0)  # an adapter may never suspend
+            await asyncio.sleep(0)  # let other tasks run, in case none of the reads above had to wait
         return RenderedPage(self._pages.page(request, "start.html", version=version, organizers=organizers))
 
     @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Audience.EVERYBODY)

@@ -254,7 +254,8 @@ class EventPages:
         if feedback := _missing_input(values, added_indexes, spec, self._pages.language(request)):
             return self._render(request, context, values, code, feedback)
         await self._orders.wait_for_turn(context.view.event.id)
-        if context.reservation is not None:  # do not give it up for seats that were sold during the wait
+        # Reload, so that the buyer does not give up a reservation for seats that were sold during the wait.
+        if context.reservation is not None:
             context = await self._load(request, values, invitee)
         return await self._place_order(request, context, values, code)
 
@@ -404,7 +405,7 @@ class EventPages:
         countdown = None
         if not (is_preview or context.course or event.spec.invited_only):
             countdown = countdown_of(page_view, event.spec, fmt, has_form=has_form or is_details)
-        may_refresh = request.method != "POST" and not code.fault  # asking again must not repeat an attempt
+        may_refresh = request.method != "POST" and not code.fault  # a reload must not repeat a form or a code
         return render_checkout(
             self._pages,
             request,
@@ -499,7 +500,7 @@ def _missing_input(
         return Feedback(notice="fields_added")
     if has_too_low_price(values, tickets, spec, language):
         return Feedback(422)
-    if not values.get("key"):  # a cached form, without its script
+    if not values.get("key"):  # the form came from the cache, and no script has added a key
         return Feedback(notice="check_order")
     return None
 

@@ -59,6 +59,7 @@ class EventContext(NamedTuple):
     date_shortage: DateShortage | None = None
     """Set if a pass on sale has more visits than dates to use them on."""
     series_path: str = ""
+    """The path of the page of the event's series; otherwise empty."""
     invitee: Invitee | None = None
     reservation: Registration | None = None
     """The unpaid order from which this browser tab has come back, and which a new order replaces."""

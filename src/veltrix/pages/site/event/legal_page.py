@@ -33,9 +33,7 @@ class LegalPages:
         if not text:
             raise Problem("not_found")
         html = markdown_to_html(text)
-        for tag in (
-            Markup("<h{}>"),
-            Markup("</h{}>"),
-        ):  # the headings come directly below the title
+        # The text's headings come directly below the page's title, so raise them from level 3 to 2.
+        for tag in (Markup("<h{}>"), Markup("</h{}>")):
             html = html.replace(tag.format(3), tag.format(2))
         return self._pages.page(request, "legal.html", name=name, text=html)

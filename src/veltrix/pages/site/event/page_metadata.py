@@ -89,7 +89,8 @@ def _head(event: Event, data: dict[str, Any], language: str, branding: Branding,
     }
     if text:
         data["description"] = text
-    json_ld = msgspec.json.encode(data).decode().replace("<", "\\u003c")  # a text must not end the script
+    # Escape "<", so that no text can close the surrounding `<script>` element.
+    json_ld = msgspec.json.encode(data).decode().replace("<", "\\u003c")
     return EventHead(url, image, *size, text, Markup(json_ld))  # noqa: S704 - see above
 
 

@@ -247,7 +247,7 @@ class QueuedRegistrationOperations:
                 if seats is not None and self._start_pending is begin:
                     return json_response(seats)
             except (PortError, TimeoutError):
-                pass  # an outage forms a queue
+                pass  # during an outage, skip the check and let the registration wait in the queue
             finally:
                 if self._start_pending is begin:
                     self._start_pending = None
