@@ -54,7 +54,8 @@ from veltrix.pages.site.event.page_metadata import EventHead, series_head
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
-_SERIES_IN_FEED_MAX: Final = 100  # the next dates in a calendar feed, which is read again each hour
+_SERIES_IN_FEED_MAX: Final = 100
+"""The most upcoming occurrences in a calendar feed, and also the most past ones."""
 
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 _PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
@@ -199,7 +200,7 @@ class SeriesPages:
     async def _postponed(
         self, request: HttpRequest, series: Series, course_state: str
     ) -> list[OccurrenceView]:
-        """Return the upcoming occurrences that have no place in the calendar."""
+        """Return the postponed occurrences, which the calendar cannot show because they have no date."""
         undated = [date for date in active_occurrences(series, self._clock.now_ms()) if date.undated]
         return await self._short_list(request, undated[: limits.SERIES_LISTED_DATES_MAX], course_state)
 
@@ -492,7 +493,7 @@ class SeriesPages:
         zone = spec.time_zone
         venue = spec.localized(self._pages.preferred_languages(request)).venue
         venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
-        # The start alone would hide the later entry times.
+        # With entry slots, show the end too, because the start alone would hide the later entry times.
         ends = None if all(map(spec.is_addon_row, spec.slot_rows)) else spec.planned_end
         return OccurrenceView(
             view.event.id,

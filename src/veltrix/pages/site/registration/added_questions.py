@@ -99,10 +99,9 @@ class AddedQuestions:
             access = await self._registrations.resolve_for_page(request)
             ticket_answers.number = ticket.number
             body = ChangeBody(tickets=[ticket_answers], form_version=form.version)
-            if (
-                ticket.payload is not None
-            ):  # a guest with separate personal data; the contact answers for them
-                # Such data is changed as if through the guest's own link, which covers only this ticket.
+            if ticket.payload is not None:
+                # The contact answers for a guest who has separate personal data. Such data is changed as if
+                # through the guest's own link, which covers only this ticket.
                 access = replace(access, holder=ticket.holder, ticket_number=ticket.number)
                 body = ChangeBody(answers=ticket_answers.answers)
             answers_command = await self._corrections.build_command(body, access, answers_identity)

@@ -1,5 +1,7 @@
-"""The section of a registration's page that shows the contact which attendees' ticket mails bounced, and the
-form to correct those addresses. Routes and templates call such an attendee a "friend"."""
+"""Tells a registration's contact whose ticket mails have bounced, and lets the contact correct the addresses.
+
+Routes and templates call an attendee with an address of their own a "friend".
+"""
 
 from __future__ import annotations
 

@@ -203,7 +203,7 @@ class MailPreferencePages:
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(email))
 
     async def _email_of_link(self, access: RegistrationAccess) -> str:
-        """Return the contact's address, or the attendee's if the link is for one ticket (`access.seat`)."""
+        """Return the contact's address, or the attendee's if the link is for a single ticket."""
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         person = (
             personal_data.person

@@ -240,7 +240,7 @@ class OrderPageBuilder:
         return name or str(self._text["numbered_ticket"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
-        """Return the cards for the tickets that have a code to scan (`TicketView.ticket`)."""
+        """Return the cards for the tickets that have a code to scan."""
         tickets = [ticket for ticket in self._tickets if ticket.ticket_code]
         cards = []
         cover = event_cover(self._event, colour) if tickets else ""
@@ -259,7 +259,7 @@ class OrderPageBuilder:
                 label = self._text["numbered_ticket" if has_gaps else "ticket_of"]
                 caption += " · " + label.format(number=ticket.place, count=len(tickets))
             if card_number == 2:
-                cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
+                cover = _GRADIENT.sub("", cover)  # the gradient's id may occur only once in a page
             name, position = members[0].attendee or self._view.name, tickets.index(ticket) + 1
             cards.append(
                 TicketCard(ticket, name, caption, cover, position, len(members), *self._card_labels(members))
@@ -267,6 +267,7 @@ class OrderPageBuilder:
         return cards
 
     def _by_card(self, tickets: list[TicketView]) -> Iterator[list[TicketView]]:
+        """Yield the tickets of each card. A group shares a card unless a further member has a name."""
         parties: dict[int | str, list[TicketView]] = {}
         for ticket in tickets:
             parties.setdefault(self._access.registration.item(ticket.number).party, []).append(ticket)
@@ -309,7 +310,7 @@ class OrderPageBuilder:
                     yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
 
     def _is_implied(self, ticket: TicketView) -> bool:
-        """Whether the line of a group's first ticket says everything about this further member."""
+        """Whether a group member needs no line, because it would only repeat that of the group's ticket."""
         part_of = self._access.registration.item(ticket.number).part_of
         return not (ticket.attendee or ticket.addon_titles) and any(
             first.number == part_of and first.state == ticket.state and not first.ticket_code

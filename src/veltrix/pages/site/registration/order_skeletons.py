@@ -193,7 +193,7 @@ class OrderSkeletons:
         views_by_placeholder = {str(item.number): item for item in view.tickets}
         for index, item in order.indexed(order.tickets_and_donations(with_ended=True)):
             if ticket_view := views_by_placeholder.get(placeholders.known[item.number]):
-                # Only a valid ticket has a code (`ticket`).
+                # Only a valid ticket has a code.
                 identity = builder.ticket_identity(index, item, is_valid=bool(ticket_view.ticket_code))
                 _ticket_placeholders(index, identity, placeholders)
         if model.page.seats:  # the label of the reserved seats

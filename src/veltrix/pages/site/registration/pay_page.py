@@ -36,7 +36,8 @@ from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
 
-_PAYER_RETRY_S: Final = 1  # between the requests of a payer who waits for an outage, and not in a queue
+_PAYER_RETRY_S: Final = 1
+"""How soon the waiting page asks again, unless the payment is queued for the provider."""
 
 
 class PayPages:

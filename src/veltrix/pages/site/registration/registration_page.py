@@ -139,7 +139,7 @@ class RegistrationViewLoader:
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         orders_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
-            # The waitlist after a ticket lottery (`entry`) is too long to count for every request.
+            # The waitlist after a draw is too long to count for every request.
             orders_ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
         elif registration.status is RegistrationStatus.WAITLISTED:
             orders_ahead = await queries.waiting_ahead(registration)
@@ -572,9 +572,8 @@ class RegistrationPages:
         status = registration.status
         ticket = registration.find_item(whole_number(number))
         if action == "cancel" and status is not RegistrationStatus.CANCELLED:
-            if (
-                ticket is None or ticket.active or ticket.number == access.ticket_number
-            ):  # shown in the heading
+            # The page's heading already says if the reader's own ticket is cancelled.
+            if ticket is None or ticket.active or ticket.number == access.ticket_number:
                 return ""
             return self._cancellation_message(request, access, ticket)
         if action == "addons" and (ticket is None or not ticket.active):

@@ -1,4 +1,4 @@
-"""The calendar and the entry times from which a holder chooses another date."""
+"""The calendar and the entry times from which a ticket holder chooses another date of a series."""
 
 from __future__ import annotations
 
@@ -40,7 +40,11 @@ async def date_choice(
     earliest: EventView,
     fmt: Formatter,
 ) -> DateChoice:
-    """Show the requested month, or else the booked one if it has another date, or else that of `earliest`."""
+    """Build the choice of dates for one month. `earliest` is the first date that the holder can move to.
+
+    The month is the requested one. Without a request, it is that of the booked date or, if that month has no
+    alternative, that of `earliest`.
+    """
     registration, event = access.registration, access.cached_event.event
     month = requested_month(request) or event.spec.planned_start[:7]
     views = await rebookings.alternatives(registration, event, month=month) or []
@@ -48,6 +52,7 @@ async def date_choice(
         month = earliest.event.spec.planned_start[:7]
         views = await rebookings.alternatives(registration, event, month=month) or []
     chosen_id = lenient_query(request.scope).get("date")
+    # Select the requested date, else the first one after the booked date, else the month's first.
     chosen = max(
         views,
         key=lambda view: (
@@ -71,7 +76,7 @@ async def date_choice(
 
 
 def _offered(view: EventView, registration: Registration, fmt: Formatter) -> OfferedDate:
-    """If the time is chosen separately, a date shows only its day."""
+    """Format a date for the calendar. `when` omits the time if the holder chooses an entry time."""
     spec = view.event.spec
     start = spec.planned_start_ms(), spec.time_zone  # a postponed date is not offered
     title_and_venue = " · ".join(text.best(fmt.language) for text in (spec.title, spec.venue) if text)

@@ -427,7 +427,7 @@ class PassPages:
 
 
 def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> BookableOccurrence:
-    """If the time is chosen afterwards, a date shows only its day."""
+    """Format a bookable occurrence. `when` omits the time if the holder chooses a slot afterwards."""
     spec = view.event.spec
     start = spec.starts_ms(), spec.time_zone
     when = fmt.day(*start, weekday=True) if type_key in spec.timed_ticket_types else fmt.when(*start)
@@ -435,7 +435,7 @@ def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> Booka
 
 
 def _offers_withdrawal(event: Event, visit_pass: Registration, now_ms: int) -> bool:
-    """Whether to show the withdrawal button. The recipient of a present would only refund the giver."""
+    """Whether to show the withdrawal button. It is hidden if the refund would go to a previous holder."""
     return may_withdraw(event.spec, visit_pass, now_ms) and not refunds_previous_holder(
         event, if_withdrawn(event, visit_pass, now_ms, Withdraw(visit_pass.id))
     )

@@ -35,7 +35,8 @@ from veltrix.pages.site.registration.registration_page import RegistrationRender
 from veltrix.pages.site.series.date_choice import date_choice
 from veltrix.ports.vault import Vault
 
-_ORDER_PAGE_DATES_SEARCHED: Final = 60  # for room; the dialog for another date searches all
+_ORDER_PAGE_DATES_SEARCHED: Final = 60
+"""How many occurrences the order page searches for free seats. The rebooking dialog searches all of them."""
 
 
 class RebookingSections:

@@ -44,7 +44,7 @@ def event_facts(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) 
         ends_ms = day.planned_end_ms(zone)
     date = fmt.days(starts_ms, ends_ms, zone, weekday=True)
     hours = fmt.hours(starts_ms, ends_ms, zone)
-    if date != fmt.day(starts_ms, zone, weekday=True):
+    if date != fmt.day(starts_ms, zone, weekday=True):  # the event spans several days
         hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
     if venue.is_remote:
         hours += f" {fmt.zone(starts_ms, zone)}"
