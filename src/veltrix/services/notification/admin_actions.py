@@ -52,7 +52,8 @@ _log = get_logger("notification")
 
 ACTION_POLL_S: Final = 1.0
 ACTION_POLLS_PER_PROGRESS_READ: Final = 10
-SENDING_LIMIT_RETRY_MS: Final = 3_600_000  # after a bounce that reports the account's limit
+SENDING_LIMIT_RETRY_MS: Final = 3_600_000
+"""The delay before a mail is retried that bounced because its account had reached a sending limit."""
 PING: Final = "ping"
 """The kind of a notice that only tests whether an endpoint can be reached."""
 
@@ -104,7 +105,10 @@ class AdminActionRunner:
             await wait_for_wakeup(self._wake, delay_s, self._wake.set)
 
     async def _may_have_work(self) -> bool:
-        """Poll with one query. The progress is reread regularly, because a failover can take it back."""
+        """Return whether `step` should run, which usually takes one query for a new action.
+
+        Every few polls the answer is True regardless, because a database failover can roll back the progress.
+        """
         is_progress_due = not self._restore_checked or self._polls % ACTION_POLLS_PER_PROGRESS_READ == 0
         self._polls += 1
         return is_progress_due or bool(

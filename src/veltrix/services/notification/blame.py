@@ -21,11 +21,16 @@ from typing import Final
 from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import ClaimedNotice
 
-_BLAME_RECIPIENTS: Final = 3  # recipients in a row with the same ambiguous refusal put the account at fault
-_BLAME_OVERTAKEN: Final = 3  # a refused mail is at fault once other mail has succeeded this often
-_BLAME_PROMPT_S: Final = 60.0  # one success suffices if it follows the refusal this soon
-_BLAME_PROMPT_REFUSALS: Final = 3  # refusals needed in that case, so that retries outlast a per-minute limit
-_BLAME_RETRY_S: Final = (5.0, 30.0, 120.0, 600.0, *[3_600.0] * 25)  # outlasts a daily limit
+_BLAME_RECIPIENTS: Final = 3
+"""The account is at fault if this many recipients in a row get the same ambiguous refusal."""
+_BLAME_OVERTAKEN: Final = 3
+"""A mail is at fault if this many of its refusals were followed by the acceptance of a new mail."""
+_BLAME_PROMPT_S: Final = 60.0
+"""An acceptance is prompt if it follows a refusal within this time."""
+_BLAME_PROMPT_REFUSALS: Final = 3
+"""After a prompt acceptance, this many refusals blame a mail. Its retries then outlast a per-minute limit."""
+_BLAME_RETRY_S: Final = (5.0, 30.0, 120.0, 600.0, *[3_600.0] * 25)
+"""The delays between the retries of a suspect. Together they outlast a daily limit."""
 _BLAME_SUSPECTS_MAX: Final = 1_000  # for each account
 
 

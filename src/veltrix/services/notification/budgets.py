@@ -24,7 +24,8 @@ from veltrix.services.notification.stores import NotificationStores
 
 _PRIORITY_GAP_MS: Final = 500
 """The extra delay per priority level, so that more important mails become due first."""
-_MAIL_BUDGET_WAIT_MAX_MS: Final = 3_600_000  # the operator may have raised the budget meanwhile
+_MAIL_BUDGET_WAIT_MAX_MS: Final = 3_600_000
+"""The longest postponement of a mail. It is capped because the budget may be raised in the meantime."""
 
 
 class MailBudgets:
@@ -39,7 +40,10 @@ class MailBudgets:
         self._to_release: dict[str, list[int]] = {}
         """By target: the times of the reservations that the next `flush` releases."""
         self._postponed: dict[str, tuple[int, int]] = {}
-        """By lane: the earliest due time of the recently postponed mails, and their number."""
+        """The earliest due time and the number of the recently postponed mails, by lane.
+
+        A lane is one of the queues of a target (see `ports/notification/lanes.py`).
+        """
 
     async def reserve(self, claimed: Sequence[ClaimedNotice]) -> dict[str, int]:
         """Reserve budget for the mails that fit. Return the delay in ms of each other mail, by notice id."""

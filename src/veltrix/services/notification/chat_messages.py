@@ -13,7 +13,8 @@ import msgspec
 from veltrix.formats.encoding.change_webhooks import PublicTask
 from veltrix.ports.notification.settings import WebhookFormat
 
-_CHAT_TASKS_MAX: Final = 4  # in a message; ntfy turns more than 4,096 bytes into an attachment
+_CHAT_TASKS_MAX: Final = 4
+"""The most tasks in one message. ntfy turns a message of more than 4,096 bytes into an attachment."""
 _CHAT_SUBJECT_MAX_CHARS: Final = 120
 
 _MARKUP: Final = re.compile(r"[@#~<>\[\]*_`\\/]|:(?=[^\s\d])|(?<=[^\W\d]):(?=\d)|&(?=\w+;)")

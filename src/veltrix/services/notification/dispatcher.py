@@ -58,10 +58,11 @@ from veltrix.services.notification.webhook_sender import WebhookEndpoints
 _log = get_logger("notification")
 # The fraction of a lease that an attempt may use. It must end before another process can claim the notice.
 _USABLE_LEASE_FRACTION = 0.9
-MAIL_ORDER_POLL_MS: Final = 250  # while earlier mails of the order may not be planned yet
+MAIL_ORDER_POLL_MS: Final = 250
+"""How long a mail is requeued while earlier mails about its registration may not be planned yet."""
 NOTICE_POLL_S: Final = 2.0
 NOTICE_APART_MAX_S: Final = 30.0  # the longest pause in claiming, which lets other processes take over
-_NOTICE_LINGER_S: Final = 0.02
+_NOTICE_LINGER_S: Final = 0.02  # how long a result waits for others, to be recorded in one batch
 _REQUEUE_DELAY_MAX_S: Final = 600.0
 
 

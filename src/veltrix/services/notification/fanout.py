@@ -118,7 +118,7 @@ class FanOuts:
                 addressees = [
                     addressee
                     for addressee in all_addressees(registration, NoticeKind(job.kind))
-                    if await self._is_told(numbered_fact.fact, addressee)
+                    if await self._should_notify(numbered_fact.fact, addressee)
                 ]
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     addressees += await payers_of_cancelled_event(
@@ -136,8 +136,8 @@ class FanOuts:
             self.wake_dispatcher()
         return True
 
-    async def _is_told(self, fact: Fact, addressee: Addressee) -> bool:
-        """A new link to join is announced only to the people who get the link."""
+    async def _should_notify(self, fact: Fact, addressee: Addressee) -> bool:
+        """Return False if only the link for joining online changed, and the addressee does not get it."""
         event, order = fact.event_after, addressee.registration
         if not (self.presentations and event and event.spec.join_url and changes_only_join_url(fact)):
             return True

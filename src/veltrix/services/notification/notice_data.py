@@ -7,7 +7,7 @@ string. Finally, her name and address are decrypted.
 
 Such personal data is an encrypted payload with its own key, which is destroyed to erase the person.
 `registration.payload` is the payload of the contact, who registered, and `registration.person` a hash of
-their address. A ticket (in `registration.seats`) has its own `payload` if its attendee has their own address.
+their address. A ticket has its own `payload` if its attendee has their own address.
 """
 
 from __future__ import annotations
@@ -258,7 +258,7 @@ class NoticeDataLoader:
             holder = decrypt_payload(
                 visit_pass.payload, visit_pass.event, keys.get(visit_pass.payload.key_id)
             )
-        except DecryptionError:  # the mail only lacks a sentence
+        except DecryptionError:  # send the mail anyway, without the sentence about the pass
             return True
         return holder is None or not same_email(holder.email, recipient.email)
 
@@ -643,7 +643,7 @@ def _names(data: _EncryptedNoticeData, event: str, keys: Mapping[str, bytes]) ->
     for payload in data.mentioned_payloads:
         try:
             person = data.decrypt(payload, event, keys)
-        except DecryptionError:  # the mail only lacks this name
+        except DecryptionError:  # send the mail anyway, without this name
             continue
         if person is not None:
             yield payload.key_id, person.name
@@ -697,7 +697,7 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return _why_no_payment_reminder(numbered, registration)
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
         return f"the registration is {registration.status}"
-    # orders up to rules version 10 store no payer
+    # Orders up to rules version 10 store no payer, so the notice went to the holder, who may not have paid.
     if kind.spec.for_payer and registration.account is UNSET:
         own = holder_statement([(event, registration)])
         overall = statement_of(event, registration)

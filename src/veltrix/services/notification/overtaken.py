@@ -18,7 +18,7 @@ from veltrix.ports.notification.notices import (
     NoticeStatus,
 )
 
-_NEWS: Final = (
+_EVENT_CHANGE_KINDS: Final = (
     NoticeKind.EVENT_CHANGED,
     NoticeKind.EVENT_CANCELLED,
     NoticeKind.DAY_MOVED,
@@ -32,7 +32,7 @@ async def is_overtaken(notices: Notices, claimed: ClaimedNotice) -> bool:
     notice = claimed.notice
     # Each claim and each release increments the fencing token, so a token of 1 means that neither preceded.
     is_first_claim = claimed.fence <= 1
-    # A message may have waited before it was queued.
+    # An organizer's message is checked even on its first claim, as it may have waited before it was queued.
     if (
         (is_first_claim and notice.kind != NoticeKind.MESSAGE)
         or notice.to_endpoint
@@ -56,7 +56,7 @@ def _contradicts(later_kind: str, earlier_kind: str) -> bool:
     """Return whether the later mail has ended the tickets, or the status, that the earlier mail shows."""
     later, earlier = spec_of(later_kind), spec_of(earlier_kind)
     if earlier_kind == NoticeKind.MESSAGE:  # its free text may name any time or place
-        return later_kind in _NEWS or later.ends_participation
+        return later_kind in _EVENT_CHANGE_KINDS or later.ends_participation
     if later.ends_participation or later_kind == NoticeKind.EVENT_CANCELLED:
         return earlier.layout.ended is False
     # A confirmation's tickets stay valid while an addition to the order awaits its payment.

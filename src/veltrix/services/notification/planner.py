@@ -58,7 +58,8 @@ from veltrix.services.notification.webhook_sender import Subscription, WebhookEn
 
 _log = get_logger("notification")
 
-_PLAN_LINGER_S: Final = 0.1  # facts that arrive meanwhile share seven calls to the stores
+_PLAN_LINGER_S: Final = 0.1
+"""How long the planner waits for more facts, so that it can plan them in one batch."""
 _ATTRIBUTE_KEY_KIND: Final = KIND_OF[AttributeKey]
 
 
@@ -416,7 +417,7 @@ class Planner:
         person = person_erased_by(part[0].fact)
         if person is not None:
             sometimes("planner.erased")
-            # The position passes an erasure only when all mails of the person are gone: a crash repeats this.
+            # The position stays before the erasure until all mails are deleted, so a crash repeats this step.
             erased_notices = await self.notices.record(
                 partition, after_seq, after_seq, PlannedNotices(erased=[person])
             )
@@ -433,9 +434,8 @@ class Planner:
         self._not_upgraded.clear()
         began_s = self.clock.monotonic_s()
         if self.endpoints is not None:
-            await (
-                self.endpoints.refresh()
-            )  # an endpoint gets every fact decided after its creation was answered
+            # Reload the endpoints, so that a new one gets every fact that was decided after its creation.
+            await self.endpoints.refresh()
         for numbered in part:
             await self._plan(numbered, planned)
         await self.maker.route(planned.notices)
@@ -625,9 +625,8 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
             continue
         guests = {ticket.person for ticket in registration.guests(with_ended=True)}
         former_holders = {former.person for former in registration.former_holders or ()}
-        exempt_recipients = (
-            () if as_attendee or person in former_holders else former_holders
-        )  # no mail names a later holder
+        # Mails to former holders never name a later holder.
+        exempt_recipients = () if as_attendee or person in former_holders else former_holders
         transferred_ids = [
             received_id(registration_id, ticket.number)
             for ticket in registration.priced_units(with_ended=True)

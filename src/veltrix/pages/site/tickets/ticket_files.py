@@ -198,7 +198,7 @@ class TicketDownloads:
                         for addon in ticket.addons
                         if addon.active and not addon.waits
                     ),
-                    # The QR code holds it as part of a URL.
+                    # The QR code holds a URL that contains the ticket code.
                     "code": self._links.ticket_page(tickets.event.id, ticket.ticket_code),
                     "text": ticket.ticket_code,
                 }

@@ -35,7 +35,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
 _CONCURRENT_QUERIES: Final = 10
-_TICKETS_FOUND_MAX: Final = 2_000  # a lookup ends when it has found so many registrations
+_TICKETS_FOUND_MAX: Final = 2_000  # a lookup stops once it has found this many registrations
 _MY_TICKETS_FRESH_S: Final = 10.0  # how long the list of upcoming events is cached
 _ENDED_STATUSES: Final = frozenset(RegistrationStatus) - ACTIVE - {RegistrationStatus.REFUSED}
 _REFUND_DUE: Final = frozenset({PaymentState.REFUND_OWED})

@@ -40,7 +40,8 @@ def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter)
     check-in lists that admit the ticket open on that day.
     """
     next_day = spec.current_day(fmt.now_ms)
-    if not spec.has_date():  # a pause shows as soon as the last held day is over
+    # If the event was postponed after some days, show the postponement once the last of those days is over.
+    if not spec.has_date():
         next_day = next(iter(spec.coming_days(fmt.now_ms)), next_day)
     starts_ms = spec.starts_ms(next_day)
     zone = spec.time_zone

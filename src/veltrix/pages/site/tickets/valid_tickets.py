@@ -37,7 +37,7 @@ class ValidTickets(NamedTuple):
     event: Event
     view: RegistrationPageView
     ticket_views: list[TicketView]
-    """The tickets that have a ticket code (`TicketView.ticket`)."""
+    """The tickets that have a ticket code."""
     contact: Person | None
     holder: HolderDetails
 

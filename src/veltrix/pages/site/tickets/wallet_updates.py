@@ -5,8 +5,8 @@ the event's venue then changes. A reaction makes the event's records due. `_upda
 compares its hash with the stored one. A changed pass is uploaded to Google, while iPhones get a push
 notification and fetch it themselves.
 
-A pass also shows the branding and the current day, whose changes are no facts. So every record is checked
-daily too.
+A pass also shows the branding and the current day, which change without a fact. Every record is therefore
+also checked daily.
 """
 
 from __future__ import annotations

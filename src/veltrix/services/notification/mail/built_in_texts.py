@@ -32,7 +32,7 @@ _MAIL_BLANKS: Final = (
     "decline_note",
     "entry_id",
     "entry_code",
-    "place",  # the rank of the recipient's entry in a ticket lottery
+    "place",  # the rank of the recipient's entry in a draw
 )
 """The names of a mail's blanks. The next three tuples name the blanks of parts of a mail."""
 _TICKET_BLANKS: Final = ("number", "attendee", "ticket_code", "picture", "addons", "seat")

@@ -246,7 +246,7 @@ async def _suppressed_categories(
 
 
 def _is_mandatory_draw_mail(content: _Content) -> bool:
-    """Return whether this is a mandatory mail to a confirmed entrant of a draw (a ticket lottery).
+    """Return whether this is a mandatory mail to a confirmed entrant of a draw.
 
     Such mails ignore manual suppressions. Otherwise the organizer could hide from an entrant that the entry
     has won or was removed.

@@ -105,7 +105,7 @@ class Details(NamedTuple):
 
 _NO_DETAILS: Final = Details()
 _NO_DRAW_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHING)
-"""Empty values for the blanks about a draw (ticket lottery)."""
+"""Empty values for the blanks about a draw."""
 
 
 class Variant(NamedTuple):
@@ -156,7 +156,7 @@ class Variant(NamedTuple):
     slot_note: str = ""
     """The organizer's note on that cancellation."""
     books_again: bool = False
-    """Whether the mail leads to booking another time."""
+    """Whether the mail links to the page on which the recipient can book another time."""
     changes_several: bool = False
     """Whether several tickets were cancelled or moved."""
     needs_slot: bool = False
@@ -198,7 +198,7 @@ class Variant(NamedTuple):
     entries: int = 0
     """The number of entries on the draw's list."""
     drawn_without_beacon: bool = False
-    """Whether the draw (ticket lottery) was made without the public randomness beacon."""
+    """Whether the draw was made without the public randomness beacon."""
     sender: str = ""
     """The address of the organizer's mail account, if the mail goes through it."""
     schedule_moves: tuple[ScheduleMove, ...] = ()
@@ -206,7 +206,7 @@ class Variant(NamedTuple):
     changed_version: int = 0
     """The version of the event whose change the mail announces, or 0 if it announces none."""
     used_tickets: str = ""
-    """What a new time means for checked-in tickets: "valid_again", "stay_used", or empty for no news."""
+    """What a new time means for checked-in tickets: "valid_again", "stay_used", "days_stay_used", or ""."""
 
     def changes(self, event: Event) -> list[Change]:
         return changes_since(event, self.changed_version) if self.changed_version else []
@@ -331,7 +331,8 @@ class PreparedTemplate:
     def _all_values(self, variant: Variant, details: Details, branding: Branding) -> dict[str, object]:
         """Return the values that both built-in and custom texts can use."""
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
-        has_page = self._event.organizer and self._event.status is not EventStatus.DRAFT  # a sample has none
+        # The sample event of a preview has no organizer, and no page.
+        has_page = self._event.organizer and self._event.status is not EventStatus.DRAFT
         event_id = self._event.id if has_page else ""
         values |= branding_values(branding, self._sender.base_url, event_id, with_cover=self.layout.cover)
         values |= {"is_donation": variant.is_donation, "keeps_donation": variant.keeps_donation}

@@ -401,7 +401,7 @@ def _variant(
         variant = variant._replace(
             approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
         )
-    # The registration takes part in a draw (ticket lottery).
+    # The registration takes part in a draw.
     if registration.entry:
         draw = data.event.draw
         variant = variant._replace(
@@ -456,7 +456,10 @@ def _with_change(variant: Variant, data: NoticeData) -> Variant:
 
 
 def _used_tickets_news(data: NoticeData) -> str:
-    """Return `Variant.used_tickets`. All hear of a revalidation, which may have cleared the check-ins."""
+    """Return the value of `Variant.used_tickets`.
+
+    Every confirmed registration is told of a revalidation, because that may have cleared its check-ins.
+    """
     event = data.event
     if data.registration.status is not RegistrationStatus.CONFIRMED or event.spec.postponed_ms:
         return ""

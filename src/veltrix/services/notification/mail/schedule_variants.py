@@ -80,7 +80,7 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
 
 
 def _books_again(data: NoticeData) -> bool:
-    """Whether a cancelled slot has ended a ticket, so that the mail leads to booking another time."""
+    """Whether a cancelled slot has ended a ticket, so that the mail offers to book another time."""
     order = data.registration
     has_lost_ticket = data.fact.ticket_number is None or any(
         map(data.fact.is_about, order.tickets(with_ended=True))

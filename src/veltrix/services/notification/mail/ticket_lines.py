@@ -546,7 +546,7 @@ class TicketLines:
 
 
 def with_one_code_per_group(tickets: Sequence[TicketLine]) -> list[TicketLine]:
-    """Show only the first code of a group without named members. The mail's button leads to the others."""
+    """Keep only the first QR code of a group without named members. The linked page shows the other codes."""
     parties: dict[int | str, list[TicketLine]] = {}
     for ticket in tickets:
         parties.setdefault(ticket.party or ticket.number, []).append(ticket)
