@@ -32,4 +32,4 @@ class NotificationStores:
     router: MailRouter | None = None
     """Routes mails through organizers' own mail accounts; None disables such accounts."""
     id_ranges: Callable[[], Awaitable[IdRanges]] = _never_restored
-    """Reads the ranges of ids that restores have begun."""
+    """Reads the id ranges. Each restore from a backup begins a new range, so that ids stay unique."""

@@ -61,7 +61,7 @@ The settings determine all capacities, and the ledger's oversell check assumes o
 
 _CONTINUE: Final = KIND_OF[ContinuePromotions]
 _ENVIRONMENT_ERRORS: Final = (MemoryError, OSError, ZoneInfoNotFoundError)
-"""Errors of a decision that do not come from its record: no memory, no open files, no time zones."""
+"""Errors that the machine causes, and not the record: a lack of memory, file handles or time zone data."""
 
 
 class Poisoned(Exception):
@@ -360,7 +360,7 @@ def _collect_changed_rows(changes: Changes, changed: dict[str, EventState]) -> N
     for event_id, event in changed.items():
         changes.events.append(EventRow(event.event, event.next_ticket_number, dict(event.code_uses)))
         for key, pool in event.pools.items():
-            # A pool is a capacity. Each time slot has one, so of those many only the changed are written.
+            # An event can have many time slots, so a slot's capacity (pool) is written only if it changed.
             if pool.written != (pool.capacity, pool.taken) or not is_slot_key(key):
                 pool.written = pool.capacity, pool.taken
                 changes.pools.append(PoolRow(event_id, key, pool.capacity, pool.taken))

@@ -16,7 +16,7 @@ from veltrix.ports.system import Clock
 class DrawAnnouncer:
     """Announces the watched draws when they are due, from its construction until `stop`.
 
-    `announce` appends a command without effect, given its id, organizer and event.
+    `announce(command_id, organizer, event_id)` appends the announcement, a command that changes nothing.
     """
 
     def __init__(

@@ -1,7 +1,7 @@
 """Tracks the latest outage of the database or the command log.
 
-A hold reserves seats until a deadline. Buyers can neither pay nor confirm during an outage, so the scheduler
-(`ticker.py`) extends the affected holds instead of expiring them.
+A hold reserves seats until a deadline. Buyers can neither pay nor confirm during an outage, so the ticker
+extends the affected holds instead of expiring them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from veltrix.ports.ledger import DueItem
 from veltrix.ports.system import Clock
 
 _OUTAGE_MIN_MS: Final = 2_000  # a shorter outage extends no hold
-_OUTAGE_AFTERMATH_MS: Final = 10_000  # for waiting pages to continue
+_OUTAGE_AFTERMATH_MS: Final = 10_000
+"""Holds that expire this soon after an outage are extended too, so that waiting pages can continue."""
 _OUTAGE_HOLDS_REMEMBERED: Final = 100_000
 
 

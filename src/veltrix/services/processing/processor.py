@@ -54,7 +54,8 @@ from veltrix.services.processing.turns import Turns
 
 _log = get_logger("processing")
 
-_TURN_BATCH: Final = 32  # a smaller batch waits for the process's other partitions
+_TURN_BATCH: Final = 32
+"""A batch with fewer records than this takes turns with those of the process's other partitions."""
 
 
 class ProcessorMetrics(Protocol):
@@ -164,7 +165,8 @@ class Processor:
             )
         if stored_head is not None:
             self._check_identity(stored_head)
-        # In parallel, for a fast failover. Safe, because facts are committed before they are published.
+        # Read the feed's position during the takeover, for a fast failover. This is safe, because facts are
+        # committed before they are published.
         published = asyncio.create_task(self.relay.feed.last_seq(self.partition))
         try:
             head = await self.ledger.take_over(self.partition, self.grant.term, self.grant.owner, identity)
@@ -267,9 +269,8 @@ class Processor:
             offset = entries[0].record.offset
             if self._should_log("commit_unknown", offset):
                 _log.warning("commit_unknown", partition=self.partition, offset=offset)
-            if (
-                self._unknown_commit_offset == offset
-            ):  # twice for the same record: pause, and count as a failure
+            # A second unknown outcome for the same record counts as a failure, and causes a pause.
+            if self._unknown_commit_offset == offset:
                 raise Unavailable(f"the commit of record {offset} fails: {unknown}") from unknown
             # The stored head shows whether the commit succeeded, so restarting from it is right either way.
             self._unknown_commit_offset = offset

@@ -38,8 +38,11 @@ from veltrix.services.processing.key_ownership import abandoned_keys, registered
 _log = get_logger("processing")
 
 _RELAY_MARK_S: Final = 1.0
+"""The interval at which the published position is saved."""
 RELAY_TIMES_MAX: Final = 1_000
+"""The most publication times that are remembered between two saves."""
 _RELAY_KEEP_GRANT_S: Final = 30.0
+"""If publishing keeps failing for longer than this, the relay raises `Stuck`."""
 
 
 class Stuck(PortError):
@@ -176,11 +179,12 @@ class Relay:
         if self._saved_seq == self._published_seq:
             await self._wake.wait()
         else:
+            # This runs for each batch, and a plain timer is ten times as fast as `asyncio.timeout`.
             save_timer = asyncio.get_running_loop().call_later(_RELAY_MARK_S, self._wake.set)
             try:
                 await self._wake.wait()
             finally:
-                save_timer.cancel()  # for each batch, `asyncio.timeout` would take ten times as long
+                save_timer.cancel()
         self._wake.clear()
 
     async def _publish_all(self) -> None:
@@ -214,7 +218,7 @@ class Relay:
                 self.metrics.decision_latency(max(0, now_ms - append_ms) / 1000)
 
     def _record_publish_time(self, seq: int, at_ms: int) -> None:
-        """Remember when facts were published, until the next position is recorded. The first time counts."""
+        """Remember when the facts up to `seq` were first published, until the position is next saved."""
         if self._publish_times and self._publish_times[-1][0] >= seq:
             return
         if len(self._publish_times) == RELAY_TIMES_MAX:
@@ -309,7 +313,8 @@ def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:
 def _changed_data(fact: Fact) -> tuple[str, str]:
     """Return the hash of the person whose data the fact changed, and the key id of the new data.
 
-    It is set if the ticket's attendee has separately encrypted data.
+    The person is the attendee of the fact's ticket, if that attendee has separately encrypted data.
+    Otherwise it is the registration's contact.
     """
     registration = fact.registration
     assert registration is not None, "a change is about a registration"

@@ -73,7 +73,7 @@ class ProcessingService:
     batch_max: int = limits.READ_BATCH_MAX
     tick_interval_s: float = limits.TICK_INTERVAL_S
     ticks: bool = True
-    """Whether to compete for running the `Ticker`, the scheduler, which can be a separate process instead."""
+    """Whether this process competes for running the `Ticker`, which can be a separate process instead."""
     rules_version: int = NEWEST_RULES
     """The newest version of the business rules to which the ticker may upgrade partitions."""
     tracer: Tracer = OFF

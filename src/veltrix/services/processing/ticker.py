@@ -1,4 +1,4 @@
-"""The scheduler ("ticker"), which turns the passing of time into commands.
+"""The ticker, which turns the passing of time into commands.
 
 Registrations and events change only through commands in the log. So the ticker polls the ledger (the main
 database) for due work, and appends commands that expire holds (temporary seat reservations), end events and
@@ -48,6 +48,7 @@ from veltrix.services.processing.time_correction import TimeCorrection, TimeMetr
 _log = get_logger("ticker")
 
 TICK_LAG_MAX: Final = 1_000
+"""A partition with more unprocessed commands than this counts as lagging."""
 
 
 class TickerMetrics(TimeMetrics, Protocol):
@@ -202,7 +203,7 @@ class Ticker:
         extended = {due.registration for due in due_items if self._outage.affects(due)}
         commands = [_build_command(due, now_ms, extend=due.registration in extended) for due in due_items]
         records = [Record(encode_command(command)) for command in commands]
-        # In parallel, so that they share a commit of the log. The order of due holds does not matter.
+        # Append in parallel, so that the records share a commit of the log. Their order does not matter.
         await asyncio.gather(*(self.log.append(partition, record) for record in records))
         self._outage.extended |= extended
         return len(records)

@@ -2,8 +2,8 @@
 
 Log time follows the timestamps of commands, and never decreases by itself. Suppose that a clock shows 13:00
 at noon and is then fixed. Log time would stand at 13:00 for an hour, and seats reserved for 15 minutes (a
-hold) would stay reserved until 13:15. The scheduler's `check` notices this, and appends a `CorrectTime`
-command and a `CorrectHold` for each such hold.
+hold) would stay reserved until 13:15. The ticker calls `check`, which notices this and appends a
+`CorrectTime` command, and a `CorrectHold` for each such hold.
 
 This process's own clock may be the wrong one. So `domain/decider.py` compares it with the clocks of the log
 and of the ledger (the database), which can overrule the correction.

@@ -220,7 +220,10 @@ async def _read_resource(read: Operation, change_request: HttpRequest) -> HttpRe
 
 
 def _with_ignored_fields(write: Operation, read: Operation | None, body_max_bytes: int) -> Operation:
-    """Name the read-only fields whose sent values differ from those before and after `write`."""
+    """Wrap `write` so that its `Ignored-Fields` header names the read-only fields that a client tried to set.
+
+    A field is named if the value sent differs from the resource's value both before and after the request.
+    """
     request_type = write.body[0].patch_of or write.body[0].type
 
     async def handler(request: HttpRequest) -> Sendable:

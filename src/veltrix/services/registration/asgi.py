@@ -280,7 +280,8 @@ class App:
 def _is_abandoned(scope: Scope, waited_s: float) -> bool:
     """Whether to drop a request whose client has closed the connection.
 
-    Some clients close their sending side and still read the response, so only a read that was queued counts.
+    Some clients close their sending side and still read the response. Therefore only a GET or HEAD request
+    that has waited in the queue is dropped.
     """
     return scope["method"] in _READS and waited_s >= _ABANDONED_AFTER_S
 

@@ -1,8 +1,8 @@
 """Builds `/openapi.json` (OpenAPI 3.1) from the handlers' `Operation` declarations and msgspec body types.
 
 `Operation.answers` holds the declared responses. Standard headers and error responses ("problems") are
-derived from the flags: `keyed` operations accept an Idempotency-Key, `waits` operations may respond with 202
-before their command is decided, and `always` operations bypass rate limits and authentication.
+derived from the operation's flags. For example, an operation with `awaits_decision` may respond with 202
+before its command is decided, and one with `always_served` bypasses rate limits and authentication.
 """
 
 from __future__ import annotations
@@ -258,7 +258,7 @@ class OpenApiBuilder:
             if body.patch_of
         }:
             if f'/{name}"'.encode() not in msgspec.json.encode([paths, self._components]):
-                del self._components[name]  # it is only sent as a patch
+                del self._components[name]  # nothing refers to this type, only to its patch
         return {
             "openapi": "3.1.0",
             "info": {
@@ -355,8 +355,8 @@ class OpenApiBuilder:
 
     def _responses(self, operation: Operation) -> dict[str, Any]:
         responses: dict[str, Any] = {}
-        shapes = {**operation.answers, 202: _UNDECIDED} if operation.awaits_decision else operation.answers
-        for status, body in shapes.items():
+        bodies = {**operation.answers, 202: _UNDECIDED} if operation.awaits_decision else operation.answers
+        for status, body in bodies.items():
             header_names = ["X-Trace-Id"]
             header_names += ["Location"] if status in (201, 202) else []
             header_names += ["Retry-After"] if status == 202 else []
@@ -497,7 +497,7 @@ def problem_codes(operation: Operation) -> list[str]:
 
 
 def _problem_example(code: str, status: int) -> Mapping[str, Any]:
-    words = problem_text(code, "en")
+    text = problem_text(code, "en")
     params = {
         "scope": "write",
         "most": limits.WEBHOOK_SECRETS_MAX
@@ -509,9 +509,9 @@ def _problem_example(code: str, status: int) -> Mapping[str, Any]:
     }
     return {
         "type": TYPE_PREFIX + code,
-        "title": words.title,
+        "title": text.title,
         "status": status,
-        "detail": words.detail.format_map(params),
+        "detail": text.detail.format_map(params),
     }
 
 

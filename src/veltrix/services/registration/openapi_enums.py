@@ -14,22 +14,24 @@ _ANY_STRING: Final = {"type": "string"}
 
 
 def name_constants(components: dict[str, Schema]) -> None:
-    """Give each value a name that is a valid identifier, and unique because Go has one namespace for all.
+    """Name the constants that client generators create for the values of enumerations.
 
-    A name begins with that of its enumeration. Only frozen values have a short name, in the alphabetically
-    first enumeration that has the value, so a new value never renames another.
+    The names must be unique across enumerations, because Go puts them all into one namespace. A name
+    therefore begins with the name of its enumeration. The exceptions are the values in frozen_enums.toml,
+    which have no prefix in the alphabetically first enumeration that lists them. Because that file never
+    changes, a new value never renames an existing constant.
     """
     frozen = tomllib.loads((files("veltrix.services.registration") / "frozen_enums.toml").read_text("utf-8"))
-    taken: set[str] = set()
+    used_names: set[str] = set()
     for name, schema in sorted(components.items()):
         constants = []
         for value in schema.get("enum", ()):
             short_name = value.upper().replace("-", "_")
-            is_short = value in frozen.get(name, "").split() and short_name not in taken
+            is_short = value in frozen.get(name, "").split() and short_name not in used_names
             constants.append(short_name if is_short else f"{name.upper()}_{short_name}")
         if constants != [value.upper() for value in schema.get("enum", ())]:
             schema["x-enum-varnames"] = constants
-        taken.update(constants)
+        used_names.update(constants)
 
 
 def with_open_enums(description: bytes) -> bytes:

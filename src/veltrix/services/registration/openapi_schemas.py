@@ -66,7 +66,7 @@ _STANDARD_FIELDS: Final = {
     "items": "The entries",
     "next_cursor": "Send it as `cursor` for the next page; null at the end",
 }
-"""Names that the API reserves for one meaning. All other fields are described for their own type."""
+"""The descriptions of fields that mean the same in every type. field_meanings.toml describes the others."""
 
 
 def _requires(*fields: str, **constraints: Any) -> Schema:

@@ -115,6 +115,7 @@ class RegistrationService:
         subscription = base.ports.feed.subscribe()
         await base.submitter.reserve.start()
         await base.submitter.gateway.start()
+        # Buyers wait for the first group of tasks. The second group runs with background priority.
         awaited_by_buyers = {
             "facts": self._facts.run(subscription),
             "sweep": base.submitter.gateway.sweep(),
@@ -242,7 +243,7 @@ class RegistrationService:
         }
 
     def reconfigure(self, settings: Settings) -> None:
-        """Apply new settings while running: rates, waiting times, and limits of held and undecided requests.
+        """Apply new rates, waiting times, and limits of waiting and undecided requests while running.
 
         Other settings (addresses, body sizes, streams, keys) apply only at start.
         """

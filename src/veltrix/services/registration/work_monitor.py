@@ -74,6 +74,7 @@ class WorkMonitor:
 
 
 def _age_label(age_ms: int) -> str:
+    """Return the gauge's label for a failed refund: under an hour old, under three days old, or older."""
     if age_ms < _REFUND_FAILURE_RECENT_MS:
         return "hour"
     return "days" if age_ms < _REFUND_FAILURE_OLD_MS else "older"

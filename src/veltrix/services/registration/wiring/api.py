@@ -584,7 +584,7 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
         base.submitter.gateway,
         checks,
     )
-    books = OnlineAccountingOperations(base.event_cache, payments)
+    accounting = OnlineAccountingOperations(base.event_cache, payments)
     return [
         checks,
         ProviderAccounts(
@@ -592,11 +592,11 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
         ),
         online,
         PaymentOperations(online, features.registrations.actions, base.submitter.gateway),
-        books,
-        OnlineAccountingExports(base.event_cache, base.isolation, books),
+        accounting,
+        OnlineAccountingExports(base.event_cache, base.isolation, accounting),
         ReconciliationOperations(
             base.event_cache,
-            books,
+            accounting,
             Reconciliation(
                 base.ports.clock, payments.records, base.stores.unaccounted, payments.accounts.providers
             ),

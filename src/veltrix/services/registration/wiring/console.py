@@ -246,7 +246,7 @@ def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: DirectMailer) ->
 
 def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> ConsolePages:
     async def has_rules(event_id: str, version: int) -> bool:
-        # The console also edits a series like an event. A series has no partition, so the first one answers.
+        # `event_id` may be the id of a series, which has no partition. Partition 0 is then checked instead.
         partition = (await base.event_cache.find(event_id)).partition if event_id.startswith(EVENT) else 0
         return await base.submitter.gateway.has_rules(partition, version)
 

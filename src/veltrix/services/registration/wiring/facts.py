@@ -18,6 +18,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
     payments = PaymentReactions(base.stores.reactions, features.online_payments, base.stores.unaccounted)
 
     async def resume_under_new_rules(_organizer: str, adoption: tuple[int, int]) -> None:
+        """Schedule repairs and postponed work after a partition has adopted a new version of the rules."""
         version, seq = adoption
         if seq > 1:  # a new partition has nothing to repair
             await features.repairs.vat.runner.schedule(version)

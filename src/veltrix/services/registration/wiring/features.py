@@ -118,7 +118,7 @@ class JobParts:
 
 
 class MailParts:
-    """The mails that features send directly, bounces and unsubscriptions."""
+    """The services that send mails directly, and those that handle bounces and unsubscriptions."""
 
     def __init__(self, base: Foundation) -> None:
         self.mailer = mailer = base.mailer
@@ -425,7 +425,7 @@ class BulkParts:
 
 
 class InvoiceHandlers:
-    """The operations of invoices, and their export for accounting, which is also a job."""
+    """The API operations for invoices, and the accounting export, which also runs as a job."""
 
     def __init__(
         self,

@@ -383,7 +383,7 @@ class Foundation:
 
 
 def _code_guesses(clock: Clock, settings: Settings) -> RateLimiter:
-    """Limits how often a client may type a wrong access code."""
+    """Build the limiter for how often a client may type a wrong access code."""
     per_s = 1 / limits.CODE_GUESS_S
     burst = limits.CODE_GUESSES_MAX
     return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_buckets, "codes ")

@@ -1,4 +1,4 @@
-"""Builds the sender of organizers' messages."""
+"""Builds the sender of organizers' messages, and the worker that withdraws consents to news."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Builds the repairs of what earlier releases have stored wrongly."""
+"""Builds the services that repair data which earlier releases stored incorrectly."""
 
 from __future__ import annotations
 

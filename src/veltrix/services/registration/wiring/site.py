@@ -116,7 +116,7 @@ def site_handlers(
     bounced_attendees = BouncedAttendeesSection(base.ports.vault, base.deliverability)
     invitations = features.registrations.invitation_links
     companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
-    passes = _pass_part(base, features, pages)
+    passes = _pass_sections(base, features, pages)
     # The keys are template variables. `together` is a multi-date booking.
     section_loaders: dict[str, SectionLoader] = {
         "own_pass": passes.pass_section,
@@ -181,7 +181,7 @@ def _event_pages(
     public_events: PublicEvents,
     renderer: RegistrationRenderer,
 ) -> list[object]:
-    """The pages before registering."""
+    """The pages that a visitor sees before registering."""
     registrations = features.registrations
     ports = base.ports
     lists, views = public_events.lists, public_events.views
@@ -449,7 +449,7 @@ def _transferred_tickets(base: Foundation) -> TransferredTickets:
     return TransferredTickets(base.ports.queries, base.event_cache, base.booked_occurrences)
 
 
-def _pass_part(base: Foundation, features: Features, pages: Pages) -> PassSections:
+def _pass_sections(base: Foundation, features: Features, pages: Pages) -> PassSections:
     return PassSections(
         base.ports.queries,
         base.ports.vault,
