@@ -21,7 +21,7 @@ from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
 from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Queries
 
-_EARLIER_EVENTS_SHOWN: Final = 30
+_PAST_EVENTS_SHOWN_MAX: Final = 30
 
 
 class EarlierEvent(msgspec.Struct, LocalStart):
@@ -92,7 +92,7 @@ class PastAttendeeOperations:
         async for view in find_events(self._queries, query):
             if asks_for_news(view.event):
                 events.append(view.event)
-                if len(events) == _EARLIER_EVENTS_SHOWN:
+                if len(events) == _PAST_EVENTS_SHOWN_MAX:
                     break
         return [
             EarlierEvent(

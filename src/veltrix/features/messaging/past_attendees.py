@@ -38,7 +38,7 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
-_PAST_ATTENDEES_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
+_EXACT_COUNT_MAX_REGISTRATIONS: Final = 5_000  # above this number, recipients are only estimated
 _PAST_ATTENDEE_COUNT_TTL_S: Final = 60.0
 
 NEWS_QUESTION: Final = "news"
@@ -104,7 +104,7 @@ class PastAttendees:
 
     async def opted_in_ids(self, cached_event: CachedEvent) -> Sequence[str]:
         """The ids of an event's active registrations that opted in, in order of arrival."""
-        # A draw (ticket lottery) reorders registrations. `undrawn_order` keeps their original order.
+        # A draw reorders registrations. `undrawn_order` keeps their original order.
         query = PeopleQuery(
             Filter(cached_event.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"), undrawn_order=True
         )
@@ -161,7 +161,7 @@ class PastAttendees:
         self, event: CachedEvent, past_events: Sequence[CachedEvent]
     ) -> tuple[int, bool]:
         ids_per_event = [await self.opted_in_ids(cached_event) for cached_event in past_events]
-        if sum(map(len, ids_per_event)) > _PAST_ATTENDEES_COUNTED_MAX:
+        if sum(map(len, ids_per_event)) > _EXACT_COUNT_MAX_REGISTRATIONS:
             return sum(map(len, ids_per_event)), False
         address_hashes = set[str]()
         for event_index, registration_ids in enumerate(ids_per_event):
@@ -178,7 +178,7 @@ class PastAttendees:
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
         """The hashes of the addresses that have not bounced and are not suppressed for messages."""
-        # Unsubscriptions use one hash for all of an organizer's events, of the first (canonical) spelling.
+        # Suppressions are stored per organizer, under the hash of the first (canonical) spelling.
         addresses = [self._hashes.of(organizer, stored_email_forms(contact.email)[0]) for contact in contacts]
         suppressed = await suppressed_categories(self._notification, organizer, addresses)
         return {

@@ -19,7 +19,7 @@ from veltrix.foundation.records.cache import RecordCache
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.registration import Ports
 
-_PINNED_MESSAGES_SHOWN: Final = 3  # on one page, the newest
+_PINNED_MESSAGES_SHOWN_MAX: Final = 3
 
 
 class PinnedMessages:
@@ -32,7 +32,7 @@ class PinnedMessages:
         """Whether an event has pins. The cache saves a query on the pages of events without any."""
 
     async def pin(self, message_id: str, event: Event, recipients: Mapping[str, list[str]]) -> None:
-        """Pin a message for `recipients`, which are keyed by registration id. The call is idempotent."""
+        """Pin a message. `recipients` maps registration ids to recipient ids. The call is idempotent."""
         organizer = event.organizer
         now_ms = self._clock.now_ms()
         expires_ms = (
@@ -68,7 +68,7 @@ class PinnedMessages:
         for pin in await self._pins.page(
             event.organizer, limits.MESSAGES_PER_EVENT_MAX, about=registration.id
         ):
-            if reader_ids.intersection(pin.value) and len(messages) < _PINNED_MESSAGES_SHOWN:
+            if reader_ids.intersection(pin.value) and len(messages) < _PINNED_MESSAGES_SHOWN_MAX:
                 record = await self._messages.get(event.organizer, pin.id.partition("/")[0])
                 if record is not None and record.value.status is not MessageStatus.STOPPED:
                     messages.append(record.value)

@@ -85,7 +85,8 @@ class SuppressionService:
     hashes: AddressHashes
     clock: Clock
     lifted: LiftedSuppressions | None
-    """None on the command line, which a stolen key cannot use."""
+    """Records removed unsubscriptions and complaints, so that a restore can reinstate those that a stolen
+    API key removed. None on the command line, which needs no API key."""
 
     async def page(
         self, organizer: str, email: str | None, after: tuple[str, str] | None, limit: int

@@ -2,7 +2,7 @@
 
 Mails are written to files while no mail server is set up. These old mails are not sent later, because they
 may ask for a payment that has since been made. Each person gets a new mail with their current tickets
-instead. The exception is a booking, which is an order for several events of a series.
+instead. Only for a booking, which is an order for several events of a series, is the last mail sent again.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.registration import NotificationPorts, Ports
 
-_UNSENT_MAILS_PAGE: Final = 1_000
+_PAGE_SIZE: Final = 1_000
 
 _POSITION_RECORD_ID: Final = "position"
 """The id of each organizer's single `_Position` record."""
@@ -47,9 +47,7 @@ class UnsentMails:
         self._positions = RecordStore(ports.documents, signer, ports.entropy, "mail_catch_up", _Position)
 
     async def count_waiting(self, organizer: str) -> int:
-        """Count the people who wait for their tickets, among the newest `_UNSENT_MAILS_PAGE` unsent
-        mails.
-        """
+        """Count the people who wait for their tickets, among the newest `_PAGE_SIZE` unsent mails."""
         position = await self._positions.get(organizer, _POSITION_RECORD_ID)
         async with aclosing(self._waiting(organizer, position.value.place if position else 0)) as pages:
             return len(await anext(pages, []))
@@ -59,16 +57,18 @@ class UnsentMails:
         position = await self._positions.get(organizer, _POSITION_RECORD_ID)
         now_ms = self._clock.now_ms()
         after = position.value.place if position else 0
-        newest = 0
+        newest_place = 0
         count = 0
         async for page in self._waiting(organizer, after):
             if page:
                 actions = [_catch_up_action(delivery, now_ms, requested_by) for delivery in page]
                 await self._notification.notification_settings.add_actions(actions)
-                newest = max(newest, page[0].place)
+                newest_place = max(newest_place, page[0].place)
                 count = count + len(page)
-        if newest:
-            await self._positions.put(organizer, _POSITION_RECORD_ID, position, _Position(newest), now_ms)
+        if newest_place:
+            await self._positions.put(
+                organizer, _POSITION_RECORD_ID, position, _Position(newest_place), now_ms
+            )
         return count
 
     async def _waiting(self, organizer: str, after: int) -> AsyncGenerator[list[Delivery], None]:
@@ -82,7 +82,7 @@ class UnsentMails:
         before = None
         deliveries = self._notification.deliveries
         is_upcoming = dict[str, bool]()
-        while page := await deliveries.unsent(organizer, after, before, _UNSENT_MAILS_PAGE):
+        while page := await deliveries.unsent(organizer, after, before, _PAGE_SIZE):
             before = page[-1].place
             waiting = []
             for delivery in page:
@@ -115,7 +115,7 @@ class UnsentMails:
 
 
 def _catch_up_action(delivery: Delivery, now_ms: int, requested_by: str) -> AdminAction:
-    """Return the task that makes the notification service mail a person's current tickets.
+    """Return the action that makes the notification service mail a person's current tickets.
 
     There is no such mail for a booking, so the booking's last mail is sent again.
     """

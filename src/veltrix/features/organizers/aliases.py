@@ -1,4 +1,7 @@
-"""The public alias that replaces the name `veltrix-doctor` in the links of that organizer.
+"""Lets the organizer named `veltrix-doctor` choose a public alias, which replaces that name in links.
+
+The name belonged to the test events of `veltrix doctor`. Up to release 1.0.0 the first sign-in offered it, so
+real organizers may have it. No other organizer can have an alias.
 
 The stored name and earlier aliases keep working, because printed posters cannot change.
 """
@@ -27,7 +30,10 @@ class AliasChoice:
         self._members = members
 
     async def choose(self, earlier: tuple[str, ...], typed: str) -> tuple[str, ...]:
-        """Return all aliases, with the chosen one first; "" chooses the stored name. Raises `Problem`."""
+        """Validate the `typed` alias, and return it followed by the `earlier` aliases. Raises `Problem`.
+
+        An empty alias means that links use the stored name again.
+        """
         alias = typed.strip().lower()
         if alias and alias not in earlier:
             if not ORGANIZER_PATTERN.fullmatch(alias):
@@ -40,7 +46,10 @@ class AliasChoice:
         return tuple(dict.fromkeys([alias, *filter(None, earlier)]))
 
     async def _is_organizer(self, name: str) -> bool:
-        """Whether any store knows the name. Books and sent mails need an event or a record, which count."""
+        """Whether the name is reserved, or an organizer has data under it.
+
+        Accounting data and sent mails are not checked, because they imply an event or a record.
+        """
         return bool(
             name in RESERVED_ORGANIZERS
             or await self._ports.queries.events(EventQuery(name), "", 1)
@@ -54,7 +63,7 @@ class AliasChoice:
 
 
 def accept_aliases(brandings: BrandingStore, operation: Operation) -> Operation:
-    """Give the handler of an event's or series' page the stored name for an alias in its path."""
+    """Wrap the handler of an event or series page, so that an alias in the path becomes the stored name."""
     if not operation.path.startswith(("/e/", "/series/")):
         return operation
     # The route `/e/{event}` also lists an organizer's events.

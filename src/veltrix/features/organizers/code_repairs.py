@@ -1,6 +1,7 @@
-"""Activates the single-use codes that releases up to 1.0.0 stored without effect.
+"""Activates the single-use access codes that releases up to 1.0.0 stored but ignored.
 
-Where that would lock a public sale or change the codes of release 0.1, the organizer decides in a task.
+A reaction repairs such events automatically. If activation would make a public ticket type require a code, or
+if the event has `access_codes` in the format of release 0.1, the organizer decides in a task instead.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ class CodeRepairs:
         self._submitter = submitter
         self._system_commands = system_commands
         self.repairs = RecordStore(ports.documents, signer, ports.entropy, "code-repair", int)
-        """Until when a task reports each repair, by event id."""
+        """By event id, the time until which a task tells the organizer about the automatic repair."""
         self.reaction = Reaction(ReactionName.CODE_REPAIRS, reactions, _affected_event, self._repair)
 
     @Operation(
@@ -70,7 +71,11 @@ class CodeRepairs:
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
     async def _repair(self, organizer: str, event_id: str) -> None:
-        """A concurrent change refuses the command, and its own fact causes the next attempt."""
+        """Activate an event's codes if that is harmless.
+
+        If the event changes concurrently, the command is refused. The fact of that change then triggers
+        another attempt.
+        """
         view = await self._ports.queries.event(event_id)
         if view is None or not _is_harmless_to_repair(view.event):
             return
@@ -85,6 +90,7 @@ class CodeRepairs:
 
 
 def _affected_event(numbered: NumberedFact) -> str | None:
+    """Return the id of the fact's event if that event has inactive codes, and otherwise None."""
     event = numbered.fact.event_after
     return event.id if event and has_inactive_batches(event.spec) else None
 
@@ -96,5 +102,6 @@ def _is_harmless_to_repair(event: Event) -> bool:
 
 
 def _activation(event: Event) -> ChangeEvent:
+    """Return the command that switches the event to the code rules under which single-use codes work."""
     spec = event.spec
     return ChangeEvent(replace(spec, codes_by_ticket_type=True) if spec.code_batches else spec, event.version)

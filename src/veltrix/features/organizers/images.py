@@ -215,7 +215,7 @@ class ImageOperations:
 
         Logos on invoices do not count: they are kept as long as the invoices. The record of an invoice's
         encryption key has the logo's path in its indexed field `about`, which is how such logos are found.
-        Pictures on cards do not count either.
+        Pictures on the speaker and sponsor cards of event pages do not count either.
         """
         names = list[str]()
         async for page in self._records.pages(organizer, size=limits.LOGOS_PER_ORGANIZER_MAX):

@@ -1,4 +1,5 @@
-"""API operations on an event's presentation: its sections of cards, and what ticket holders are told."""
+"""API operations on an event's presentation: instructions for ticket holders, and sections of the event's
+page. A section consists of cards, each of which shows a speaker, host or sponsor."""
 
 from __future__ import annotations
 
@@ -131,6 +132,10 @@ class PresentationOperations:
         return await self.replace(event.organizer, event.id, body, ticket_types, _series_id(event))
 
     async def load(self, organizer: str, owner: str, series: str = "") -> PresentationOut:
+        """Return the presentation of `owner`, which is the id of an event or a series.
+
+        `series` is the id of the event's series, if any, from which the event inherits fields.
+        """
         presentation = await self._store.load(organizer, owner, series)
         return msgspec.convert(presentation, PresentationOut, from_attributes=True)
 
@@ -148,7 +153,7 @@ class PresentationOperations:
         pictures = stored.pictures()
         added = {card.picture for section in body.sections for card in section.cards} - pictures
         pictures |= {name for name in sorted(added) if await self._images.exists(organizer, name)}
-        # What was read can be sent back, even if it names a category that has been deleted since.
+        # A client may send back what it has read, even if that names a ticket type that was deleted since.
         parser = _Parser(
             {*ticket_types, *stored.ticket_type_instructions, *(stored.join_ticket_types or ())}, pictures
         )

@@ -1,4 +1,7 @@
-"""Gives a copy of an event, or a new occurrence, what is stored beside the original's settings."""
+"""Copies an event's scheduled messages and print design to a copy of the event, or to a new occurrence.
+
+Both are stored as records outside the event's settings, so copying the settings does not include them.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +33,18 @@ _REFERENCE_START: Final = "2000-01-01T00:00"
 
 
 class PlannedMessage(NamedTuple):
-    """A message apart from its event. A fixed sending time is that for a start at `_REFERENCE_START`."""
+    """A scheduled message that is independent of any event.
+
+    A fixed sending time is shifted as if the event started at `_REFERENCE_START`, so that the same message
+    compares equal on events with different dates.
+    """
 
     body: MessageIn
     send: Send
 
 
 EventRecords = dict[str, PlannedMessage | msgspec.Struct]
-"""Messages and a print design, each by a fingerprint that its copies share."""
+"""An event's messages and print design, keyed by a hash of their content that is equal for all copies."""
 
 
 class DesignStore(Protocol):
@@ -81,7 +88,10 @@ class RecordCopier:
                 await self.designs.add(target, record)
 
     async def planned_messages(self, event_id: str) -> list[Record[Message]]:
-        """Return the scheduled messages to the event's own people, unless somebody has stopped them."""
+        """Return the event's messages that have a sending time and are not for past attendees (`earlier`).
+
+        A stopped message is included only if it stopped because of a cancellation, or because it was late.
+        """
         return [
             record
             for record in await self.messages.of_event((await self.event_cache.find(event_id)).event)
@@ -92,6 +102,7 @@ class RecordCopier:
         ]
 
     async def _schedule(self, key: ApiKey, planned: PlannedMessage, target: Event) -> None:
+        """Store the message for `target`, with a fixed sending time shifted to that event's start."""
         records, now_ms = self.messages.records, self.clock.now_ms()
         message_id = MESSAGE_ID_PREFIX + _fingerprint((planned, target.id))
         send = shifted_send(

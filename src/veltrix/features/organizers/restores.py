@@ -1,7 +1,7 @@
 """API operations for organizers after a backup was restored.
 
-Changes made after the backup may be lost, so a restore pauses ticket sales and lottery draws. Organizers read
-here which period was lost, resume their events, and confirm the access that the restore has suspended.
+Changes made after the backup may be lost, so a restore pauses ticket sales and draws. Organizers read here
+which period was lost, resume their events, and confirm the access that the restore has suspended.
 """
 
 from __future__ import annotations
@@ -64,6 +64,7 @@ class PauseOperations:
     suspensions: Suspensions
     endpoints: Endpoints
     replace_helpers_link: Callable[[str, str], Awaitable[None]]
+    """Replaces the secret link for door helpers, given the organizer and the id of the suspended access."""
 
     @Operation(
         "GET",
@@ -125,11 +126,12 @@ class PauseOperations:
         return await self.read(key)
 
     async def _confirm(self, organizer: str, access_ids: set[str]) -> None:
+        """Lift the suspension of the given ids, and re-enable the webhook endpoints among them."""
         suspended = access_ids.intersection(await self.suspensions.ids(organizer))
         for endpoint in await self.endpoints.endpoints(organizer):
             if endpoint.id in suspended:
                 await self.endpoints.put_endpoint(replace(endpoint, enabled=True))
         for access_id in sorted(suspended):
-            # Unlike the other secrets, a link's URL can be read with a stolen key.
+            # A stolen API key may have been used to read a helpers' link, so the link is replaced.
             await self.replace_helpers_link(organizer, access_id)
             await self.suspensions.lift(organizer, access_id)

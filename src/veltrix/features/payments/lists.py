@@ -2,7 +2,7 @@
 
 The list merges two sources. The order rows have the payments and the successful refunds.
 The journal, the append-only accounting record, adds chargebacks and refunds that came back. If a buyer pays
-50 EUR and the bank later bounces the refund, the rows supply +50, and the journal supplies -50 and +50.
+50 EUR and the bank later returns the refund, the rows supply +50, and the journal supplies -50 and +50.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ class Debtor:
     due_minor: int
     name_keys: frozenset[str]
     is_lapsed: bool
-    """Whether it is an expired reservation for a past event, which no payment can restore."""
+    """Whether the registration is an expired hold for a past event, which no payment can restore."""
     first_day: str
     """The earliest booking date of a transfer that is likely to be for the registration."""
 

@@ -36,7 +36,7 @@ class OrganizerAccounts:
     async def ibans(self, event: Event) -> frozenset[str]:
         """Return the organizer's IBANs.
 
-        Those of other events are cached for `_OWN_ACCOUNTS_FRESH_S`.
+        The IBAN of `event` is always current. Those of other events are cached for `_OWN_ACCOUNTS_FRESH_S`.
         """
         until_s, ibans = self._cache.get(event.organizer, (-inf, frozenset[str]()))
         if until_s <= self._clock.monotonic_s():

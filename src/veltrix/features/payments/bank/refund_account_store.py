@@ -1,9 +1,9 @@
 """Stores the bank accounts to which refunds can be sent.
 
-Ann pays by bank transfer, and the imported statement gives her "paying" account. Its refund bounces, so the
-account is also stored as "returned". She then types in another one, her "entered" account. `refund_list.py`
-chooses among them. They are stored by payment reference or order id, which stay the same if her tickets move
-to another date. All are encrypted with her key, so erasing her erases them.
+Ann pays by bank transfer, and the imported statement gives her "paying" account. The bank returns her refund,
+so the account is also stored as "returned". She then types in another one, her "entered" account.
+`refund_accounts.py` chooses among them. They are stored by payment reference or order id, which stay the same
+if her tickets move to another date. All are encrypted with her key, so erasing her erases them.
 
 Releases up to 0.7.0 instead store one legacy record per registration. It names the account's owner by holder
 version, a counter that rises when the tickets go to another person. Legacy records are still read, and are
@@ -30,7 +30,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 
-_ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
+_ENTERED_HISTORY_MAX: Final = 20  # the number of entered accounts that are kept for each order
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -153,7 +153,7 @@ class RefundAccountStore:
     ) -> bool:
         """Store an order's account, keeping the last few as history. Return False if the payer was erased."""
         while True:  # repeats if a concurrent writer took the same number
-            history = await self._entered.page(organizer, _ENTERED_ACCOUNTS_KEPT, about=order)
+            history = await self._entered.page(organizer, _ENTERED_HISTORY_MAX, about=order)
             number = int(history[0].id.rpartition("/")[2]) + 1 if history else 1
             record_id = f"{order}/{number}"
             content = await self._encrypt(entered, key_id, organizer, record_id)
@@ -162,7 +162,7 @@ class RefundAccountStore:
             at_ms = max(now_ms, history[0].document.created_ms + 1) if history else now_ms
             record = self._entered.new(organizer, record_id, _Encrypted(key_id, content), at_ms, about=order)
             if all(await self._entered.add(record)):
-                for oldest in history[_ENTERED_ACCOUNTS_KEPT - 1 :]:
+                for oldest in history[_ENTERED_HISTORY_MAX - 1 :]:
                     await self._entered.remove(organizer, oldest.id)
                 return True
 
@@ -173,13 +173,13 @@ class RefundAccountStore:
         return {record.document.about: accounts[record.id] for record in records if record.id in accounts}
 
     async def all_entered(self, organizer: str, order: str) -> list[EnteredAccount]:
-        records = await self._entered.page(organizer, _ENTERED_ACCOUNTS_KEPT, about=order)
+        records = await self._entered.page(organizer, _ENTERED_HISTORY_MAX, about=order)
         return list((await self._decrypt_records(records, EnteredAccount)).values())
 
     async def save_returned(
         self, organizer: str, order: str, refund: str, key_id: str, account: BankAccount, now_ms: int
     ) -> None:
-        """Note that the bank has returned this refund of an order from the account."""
+        """Record that the bank has returned a refund that was sent to `account`. `refund` is its id."""
         if content := await self._encrypt(account, key_id, organizer, refund):
             value = _Encrypted(key_id, content)
             await self._returned.add(self._returned.new(organizer, refund, value, now_ms, about=order))
@@ -201,12 +201,16 @@ class RefundAccountStore:
                 await self._returned.remove(organizer, refund)
 
     async def returned_accounts(self, organizer: str, order: str) -> dict[str, BankAccount]:
+        """Return the accounts from which the order's refunds came back, by refund id."""
         records = await self._returned.page(organizer, limits.PAGE_MAX_ROWS, about=order)
         return await self._decrypt_records(records, BankAccount)
 
     async def other_accounts(self, organizer: str, registration: Registration) -> list[OtherRefundAccount]:
-        """Return the entered accounts that had not paid, for the present and all unerased holders."""
-        # Erasure destroys its key.
+        """Return the entered accounts that differ from an account that paid.
+
+        The result covers the current holder and all previous holders who were not erased.
+        """
+        # A holder whose key is missing from the vault was erased.
         key_ids = {former.order: former.payload.key_id for former in registration.former_holders or ()}
         key_ids[order_of(registration)] = registration.payload.key_id
         keys = await self._vault.keys(list(key_ids.values()))
@@ -214,7 +218,7 @@ class RefundAccountStore:
             record
             for order, key_id in key_ids.items()
             if key_id in keys
-            for record in await self._entered.page(organizer, _ENTERED_ACCOUNTS_KEPT, about=order)
+            for record in await self._entered.page(organizer, _ENTERED_HISTORY_MAX, about=order)
         ]
         accounts = await self._decrypt_records(records, EnteredAccount)
         return [

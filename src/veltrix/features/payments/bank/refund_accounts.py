@@ -209,28 +209,28 @@ class RefundAccounts:
         transfers = dict[tuple[str, tuple[str, int]], list[tuple[PendingEntry, list[RefundRoute]]]]()
         for registration_id, pending_entries in pending.items():
             registration_routes = [route for route in routes if route.line.registration == registration_id]
-            for item in pending_entries:
+            for pending_entry in pending_entries:
                 if entry_routes := [
-                    route for route in registration_routes if entries_with(route.line, [item])
+                    route for route in registration_routes if entries_with(route.line, [pending_entry])
                 ]:
-                    transfers.setdefault((item.file.id, item.entry.transfer_key), []).append(
-                        (item, entry_routes)
-                    )
-        first_entries = [parts[0][0] for parts in transfers.values()]
+                    transfers.setdefault(
+                        (pending_entry.file.id, pending_entry.entry.transfer_key), []
+                    ).append((pending_entry, entry_routes))
+        first_entries = [transfer_entries[0][0] for transfer_entries in transfers.values()]
         return [
             RefundDestination(
                 account=account,
-                amount_minor=sum(item.entry.amount_minor for item, _ in parts),
+                amount_minor=sum(pending_entry.entry.amount_minor for pending_entry, _ in transfer_entries),
                 paid_from=other_accounts(
-                    account, (route for _, entry_routes in parts for route in entry_routes)
+                    account, (route for _, entry_routes in transfer_entries for route in entry_routes)
                 ),
                 is_other_account=is_other_account(
-                    account, [route for _, entry_routes in parts for route in entry_routes]
+                    account, [route for _, entry_routes in transfer_entries for route in entry_routes]
                 ),
                 file=first_entry.file.id,
                 is_outdated=account is None or await self.is_account_outdated(first_entry.entry),
             )
-            for first_entry, parts, account in zip(
+            for first_entry, transfer_entries, account in zip(
                 first_entries, transfers.values(), await self.accounts_in_files(first_entries), strict=True
             )
         ]
@@ -330,8 +330,10 @@ class RefundAccounts:
                 )
 
     async def routes(self, occurrences: Sequence[BookedOccurrence]) -> list[RefundRoute]:
-        """A route for each payment of these registrations that would be refunded by bank transfer. They
-        belong to one organizer."""
+        """Return a route for each payment of these registrations that would be refunded by bank transfer.
+
+        All registrations must belong to one organizer.
+        """
         lines_with_payer = [
             (line, await self.payer_of(occurrence.registration, line.payment.payer))
             for occurrence in occurrences
@@ -385,7 +387,10 @@ class RefundAccounts:
     async def _first_buyers_account(
         self, event: Event, registration: Registration, line: PaymentLine
     ) -> BankAccount | None:
-        """The account of a payment that a release up to 0.7.0 imported for the first holder."""
+        """Return the paying account of a payment that a release up to 0.7.0 imported for the first holder.
+
+        Returns None for any other payment, or if the account is unknown.
+        """
         payment = line.payment
         if not is_imported_reference(payment.reference) or not is_first_buyer(registration, payment.payer):
             return None
@@ -394,7 +399,7 @@ class RefundAccounts:
         return await self._exclude_organizer_account(event, stored.paid_from)
 
     async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
-        """The buyer of an order; the present holder if they are not known."""
+        """Return the buyer of an order, or the current holder if the buyer is unknown."""
         contact = await find_buyer(self._queries, registration, order)
         return contact or await self._buyer(registration, order="")
 
@@ -514,7 +519,11 @@ def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:
 
 def entries_with(line: PaymentLine, pending: Iterable[PendingEntry]) -> list[PendingEntry]:
     """Return the file entries that include this payment. Old entries name no payments, and include all."""
-    return [item for item in pending if not item.entry.payments or line.payment.id in item.entry.payments]
+    return [
+        pending_entry
+        for pending_entry in pending
+        if not pending_entry.entry.payments or line.payment.id in pending_entry.entry.payments
+    ]
 
 
 def other_accounts(account: BankAccount | None, routes: Iterable[RefundRoute]) -> list[BankAccount]:

@@ -23,7 +23,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.paging import rows_of
 from veltrix.ports.system import Entropy
 
-_REFUND_FILES_PER_READ: Final = 20
+_PAGE_SIZE: Final = 20
 
 
 class FileState(StrEnum):
@@ -127,7 +127,7 @@ class RefundFileStore:
 
     async def created_since(self, organizer: str, since_ms: int) -> AsyncIterator[Record[RefundFile]]:
         """Yield the files in any state, newest first."""
-        async for record in rows_of(self.records.pages(organizer, size=_REFUND_FILES_PER_READ)):
+        async for record in rows_of(self.records.pages(organizer, size=_PAGE_SIZE)):
             if record.document.created_ms < since_ms:
                 return
             yield record

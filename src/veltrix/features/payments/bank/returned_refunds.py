@@ -63,13 +63,13 @@ class ReturnedRefunds:
             if plan.payment.currency == SEPA_CURRENCY and not plan.is_partial and not plan.may_be_duplicate
         ]
         days = {plan.payment.day for plan in plans} - {""}
-        first_ms = min(
+        earliest_payment_ms = min(
             [now_ms, *(round(datetime.fromisoformat(f"{day}T00:00Z").timestamp() * 1000) for day in days)]
         )
         index = await self._index_sent_transfers(
             scope.organizer,
             {plan.payment.amount_minor for plan in plans},
-            first_ms - limits.RETURNED_REFUND_DAYS * limits.DAY_MS,
+            earliest_payment_ms - limits.RETURNED_REFUND_DAYS * limits.DAY_MS,
         )
         # Payments with a recognized reference go first, because a match by account is less certain.
         for plan in sorted(plans, key=lambda plan: not plan.matches):
@@ -112,13 +112,15 @@ class ReturnedRefunds:
             accounts = await self._accounts.accounts_in_files(
                 [PendingEntry(record, entries[0]) for _, entries, _ in transfers]
             )
-            day = format_timestamp(record.document.created_ms - limits.DAY_MS).partition("T")[0]
+            earliest_day = format_timestamp(record.document.created_ms - limits.DAY_MS).partition("T")[0]
             for (number, entries, amount_minor), account in zip(transfers, accounts, strict=True):
                 # A transfer can refund several registrations, but is listed under only one of them.
                 listed_registration_id, _ = entries[0].transfer_key
                 iban = "" if account is None else account.iban
                 transfer = _Transfer(
-                    SentRefund(record.id, number, record.document.event, listed_registration_id), iban, day
+                    SentRefund(record.id, number, record.document.event, listed_registration_id),
+                    iban,
+                    earliest_day,
                 )
                 for lookup_key in {
                     listed_registration_id,

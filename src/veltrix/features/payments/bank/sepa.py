@@ -21,12 +21,12 @@ from veltrix.formats.formatting.postal_addresses import PostalAddress
 from veltrix.formats.formatting.transliteration import transliterate
 
 _NAMESPACE: Final = "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"
-_NAME_CHARS: Final = 70
-_TEXT_CHARS: Final = 140
+_NAME_MAX_CHARS: Final = 70
+_TEXT_MAX_CHARS: Final = 140
 _UNKNOWN: Final = "NOTPROVIDED"
 _REPLACEMENTS: Final = str.maketrans({"&": "+", "_": "-", "@": "(at)"})
 _OUTSIDE_EEA: Final = frozenset({"AD", "AL", "CH", "GB", "GI", "MC", "MD", "ME", "MK", "RS", "SM", "VA"})
-"""SEPA countries, by the beginning of their IBANs. Those of the Crown Dependencies begin with GB."""
+"""The SEPA countries outside the EEA, by IBAN prefix. The IBANs of the Crown Dependencies begin with GB."""
 _NUMBER_LAST: Final = re.compile(r"(?P<street>\D+?),? (?P<number>\d[\d/-]{0,9} ?[A-Za-z]?)")
 _NUMBER_FIRST: Final = re.compile(r"(?P<number>\d[\d/-]{0,9}[A-Za-z]?),? (?P<street>\D+)")
 _UNSUPPORTED: Final = re.compile(r"[^A-Za-z0-9/?:().,'+ -]+")
@@ -58,7 +58,7 @@ def needs_address(debtor_iban: str, creditor_iban: str) -> bool:
 
 def is_sepa_name(name: str) -> bool:
     """Whether a name is still usable after conversion to the SEPA character set."""
-    transliterated = sepa_text(name, _NAME_CHARS)
+    transliterated = sepa_text(name, _NAME_MAX_CHARS)
     return any(map(str.isalnum, transliterated)) and transliterated != _UNKNOWN
 
 
@@ -72,7 +72,7 @@ def credit_transfers(
         "NbOfTxs": str(len(transfers)),
         "CtrlSum": _euros(sum(transfer.cents for transfer in transfers)),
     }
-    name = {"Nm": sepa_text(sender.name, _NAME_CHARS) or _UNKNOWN}
+    name = {"Nm": sepa_text(sender.name, _NAME_MAX_CHARS) or _UNKNOWN}
     header = {"MsgId": message_id, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
     _add_element(initiation, "GrpHdr", header | totals | {"InitgPty": name})
     agent = {"BICFI": sender.bic} if sender.bic else {"Othr": {"Id": _UNKNOWN}}
@@ -97,10 +97,10 @@ def credit_transfers(
         element = _add_element(payment_info, "CdtTrfTxInf", {"PmtId": {"EndToEndId": transfer.reference}})
         amount = ElementTree.SubElement(ElementTree.SubElement(element, "Amt"), "InstdAmt", Ccy="EUR")
         amount.text = _euros(transfer.cents)
-        _add_element(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_CHARS) or _UNKNOWN})
+        _add_element(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_MAX_CHARS) or _UNKNOWN})
         _add_element(element, "CdtrAcct", {"Id": {"IBAN": transfer.iban}})
         _add_element(
-            element, "RmtInf", {"Ustrd": sepa_text(transfer.text, _TEXT_CHARS) or transfer.reference}
+            element, "RmtInf", {"Ustrd": sepa_text(transfer.text, _TEXT_MAX_CHARS) or transfer.reference}
         )
     xml: bytes = ElementTree.tostring(root, "utf-8", xml_declaration=True)
     return xml
@@ -115,7 +115,7 @@ def sepa_text(text: str, max_chars: int) -> str:
 
 def _address_elements(address: PostalAddress) -> dict[str, str]:
     """Return an address's XML elements. An unrecognized building number stays in the street name."""
-    street = sepa_text(address.street, _NAME_CHARS)
+    street = sepa_text(address.street, _NAME_MAX_CHARS)
     parts = _NUMBER_LAST.fullmatch(street) or _NUMBER_FIRST.fullmatch(street)
     elements = {
         "StrtNm": parts["street"] if parts else street,

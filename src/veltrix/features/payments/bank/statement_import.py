@@ -157,12 +157,12 @@ class StatementImporter:
             # Fail before any change if an event's version of the business rules is too old for imports.
             for event in {match.current.event for plan in statement_plan.plans for match in plan.matches}:
                 await self._recorder.require_rules(event)
-            named = await named_events(self._queries, scope, statement_plan.plans)
+            events_by_id = await named_events(self._queries, scope, statement_plan.plans)
             reports = {
-                plan.payment.key: report_payment(plan, named, request.language, dry_run=dry_run)
+                plan.payment.key: report_payment(plan, events_by_id, request.language, dry_run=dry_run)
                 for plan in statement_plan.plans
             }
-            # The statement also shows who has not paid by their deadline. Those reservations are released.
+            # The statement also shows who has not paid by their deadline. Their holds are released.
             overdue = unpaid_reservations(
                 self._queries, scope, statement_plan.plans, statement.ignored, self._clock.now_ms()
             )
@@ -188,7 +188,7 @@ class StatementImporter:
         """Carry out the plans, and update `reports` (by payment key) with the outcomes."""
         plans = planned.plans
         open_questions = list(planned.questions.open.values())
-        # Old releases asked about one payment in several events. Close the copies of recorded payments.
+        # Old releases created a question about one payment in several events. Close those already recorded.
         await close_leftover_questions(
             self._questions, self._recorder, request, open_questions, self._clock.now_ms()
         )
@@ -200,7 +200,7 @@ class StatementImporter:
         await self._history.save(
             request.organizer_key.organizer, seen_payments, planned.history, self._clock.now_ms()
         )
-        # Questions from old releases do not know their payment's key yet.
+        # Add the payment key to questions from old releases, which did not store it.
         for key, payment in seen_payments.items():
             for question_id in payment.questions:
                 if (record := planned.questions.open.get(question_id)) and not record.value.payment_key:
@@ -241,7 +241,7 @@ class StatementImporter:
             report.balance = balance_out(updated, statement_of(event, updated))
 
     async def _queue_for_review(self, request: HttpRequest, plan: Plan) -> None:
-        """Store the plan's question if it is new, and hold the suggested registrations' seats meanwhile."""
+        """Store the plan's question if it is new, and extend the suggested registrations' holds meanwhile."""
         payment = plan.payment
         suggested_split = plan.suggestion.parts
         if plan.action is Action.QUEUE_FOR_REVIEW and plan.reason is not None:

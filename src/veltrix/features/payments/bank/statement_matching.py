@@ -84,7 +84,7 @@ class ReferenceMatches:
     last_days: dict[tuple[str, int], str]
     """For registrations that owe nothing, the last day on which a transfer is still likely to be for them."""
     lapsed: set[tuple[str, int]]
-    """The references of expired reservations for past events."""
+    """The references of expired holds for past events."""
 
     def are_outdated(self, payment: StatementPayment) -> bool:
         """Whether the payment's references lead only to orders that were settled long before it."""
@@ -92,7 +92,7 @@ class ReferenceMatches:
         return bool(last_days) and all(day and day < payment.day for day in last_days)
 
     def are_void(self, payment: StatementPayment) -> bool:
-        """Whether the payment's references are outdated, and lead only to expired reservations."""
+        """Whether the payment's references are outdated, and lead only to expired holds."""
         return self.are_outdated(payment) and self.lapsed.issuperset(self._known_references(payment))
 
     def _known_references(self, payment: StatementPayment) -> list[tuple[str, int]]:
@@ -212,6 +212,7 @@ class PaymentMatcher:
     async def _readable(
         self, event: str, pages: AsyncIterator[list[Registration]]
     ) -> AsyncIterator[list[Registration]]:
+        """Yield the pages, and stop if the event can no longer be loaded."""
         async for page in pages:
             try:
                 await self._event_cache.find(event)
@@ -235,17 +236,22 @@ class PaymentMatcher:
 
 
 def _is_lapsed(event: Event, registration: Registration) -> bool:
+    """Whether the registration is an expired hold for an event that has ended or was cancelled."""
     is_over = event.status in (EventStatus.ENDED, EventStatus.CANCELLED)
     return is_over and registration.status is RegistrationStatus.EXPIRED
 
 
 def _first_day(event: Event, registration: Registration) -> str:
+    """Return the earliest booking date of a transfer that is likely to be for the registration."""
     first_ms = registration.decided_ms - limits.TRANSFER_BEFORE_ORDER_DAYS * limits.DAY_MS
     return local_day(first_ms, event.spec.time_zone).isoformat()
 
 
 def _last_day(event: Event, registration: Registration) -> str:
-    """Return the day after which the event and all the registration's payments and refunds are old."""
+    """Return the last booking date of a transfer that is likely to be for the registration.
+
+    This is a fixed time after the event's end, the last payment or the last refund, whichever is latest.
+    """
     statement = statement_of(event, registration)
     times_ms = [event.spec.effective_end_ms()]
     times_ms += [line.payment.at_ms for line in statement.payments]

@@ -1,6 +1,6 @@
 """The planned action for one payment of an imported bank statement.
 
-The API calls an unmatched payment, which the organizer must review, a `PaymentQuestion`.
+A "question" is an unmatched payment, which the organizer must review. The API calls it a `PaymentQuestion`.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ class Action(Enum):
     """What the import does with a payment."""
 
     RECORD = auto()
-    QUEUE_FOR_REVIEW = auto()
-    UNDER_REVIEW = auto()
+    QUEUE_FOR_REVIEW = auto()  # create a question
+    UNDER_REVIEW = auto()  # an earlier import created a question, which is still open
     ALREADY_RECORDED = auto()
-    DISMISSED = auto()
-    OTHER_EVENT = auto()
+    DISMISSED = auto()  # the organizer has decided not to record the payment
+    OTHER_EVENT = auto()  # the payment is for an event that this import does not cover
 
 
 @dataclass(slots=True)
@@ -59,7 +59,7 @@ class Plan:
     """The id of the event under which the question is listed."""
 
     def ignore_references(self) -> None:
-        """Start again as for a payment without a reference."""
+        """Reset the plan to that of a payment without a reference."""
         self.matches = []
         self.other_event = ""
         self.is_partial = False

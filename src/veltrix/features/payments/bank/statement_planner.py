@@ -2,8 +2,8 @@
 
 Buyers write a payment reference into their transfer, which identifies an event and a registration. A new
 payment is recorded if its reference and amount are unambiguous and it resembles no payment in another file.
-Otherwise the payment stays unmatched, and the organizer reviews it. Statements may overlap, so
-payments from earlier imports must be recognized.
+Otherwise the payment becomes a "question": an unmatched payment that the organizer reviews. Statements may
+overlap, so payments from earlier imports must be recognized.
 """
 
 from __future__ import annotations
@@ -150,6 +150,7 @@ class StatementPlanner:
     async def _unreferenced_debtors(
         self, scope: StatementScope, plans: Sequence[Plan]
     ) -> dict[str, DebtorIndex]:
+        """Return, by currency, the registrations that owe money and that no payment in the file names."""
         balances = {match.balance for plan in plans for match in plan.matches}
         referenced_ids = (registration for balance in balances for registration in balance.registrations)
         return await self._matcher.debtors(scope, referenced_ids)
@@ -376,10 +377,10 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
 async def unpaid_reservations(
     queries: Queries, scope: StatementScope, plans: Sequence[Plan], ignored: Sequence[IgnoredRow], now_ms: int
 ) -> AsyncIterator[Registration]:
-    """Yield the overdue reservations that the statement shows to be unpaid.
+    """Yield the overdue holds that the statement shows to be unpaid.
 
-    A statement covers a deadline if all its rows are readable and one was booked on a later day. A
-    reservation is kept if a new payment may be for it, or if it would not expire yet.
+    A statement covers a deadline if all its rows are readable and one was booked on a later day. A hold is
+    kept if a new payment may be for it, or if it would not expire yet.
     """
     if any(row.reason is IgnoreReason.UNREADABLE for row in ignored):
         return
@@ -412,9 +413,11 @@ async def _events_of_account(queries: Queries, scope: StatementScope, plans: Seq
 
     If the events use several accounts, the payments' references show which account the statement is for.
     """
-    current = {event: terms.iban for event, terms in scope.events_in_scope().items() if terms.is_current}
-    ibans = set(current.values()) - {""}
+    iban_by_event = {
+        event: terms.iban for event, terms in scope.events_in_scope().items() if terms.is_current
+    }
+    ibans = set(iban_by_event.values()) - {""}
     if len(ibans) > 1:
         ibans = {scope.events[match.referenced.event].iban for plan in plans for match in plan.matches}
-    events = await load_events(queries, (event for event, iban in current.items() if iban in ibans))
+    events = await load_events(queries, (event for event, iban in iban_by_event.items() if iban in ibans))
     return [event for event in events.values() if event.spec.transfer_grace_days]

@@ -120,7 +120,7 @@ class BankTransferRecorder:
                 await self._refund_accounts.save_incoming_transfer(registration, reference, transfer)
 
     async def release_overdue_hold(self, request: HttpRequest, order: Registration) -> None:
-        """End an overdue reservation, unless the order has changed since it was read."""
+        """End an overdue hold, unless the order has changed since it was read."""
         cached_event = await self._event_cache.find(order.event)
         identity = command_id((cached_event.event.organizer, "overdue", order.id, str(order.version)))
         gateway = self._submitter.gateway

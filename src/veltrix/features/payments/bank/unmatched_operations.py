@@ -405,9 +405,7 @@ class UnmatchedPaymentOperations:
         raise Problem("unknown_payment")
 
     async def _close_leftovers(self, request: HttpRequest, questions: list[_Question]) -> set[str]:
-        """Close old releases' questions whose payment was recorded for another event, and return their
-        ids.
-        """
+        """Close the questions of old releases whose payment was recorded elsewhere, and return their ids."""
         now_ms = self._ports.clock.now_ms()
         return await close_leftover_questions(self._questions, self._recorder, request, questions, now_ms)
 

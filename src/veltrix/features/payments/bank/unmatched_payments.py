@@ -38,9 +38,9 @@ from veltrix.ports.vault import Vault
 PREFIX: Final = "pay_"
 PAYMENTS_LOCK: Final = "bank payments"
 """The organizer's lock for importing a statement or answering a question."""
-_OPEN: Final = "payment-question"
-_ANSWERED: Final = "payment-answer"
-_DISMISSED: Final = "payment-dismissed"
+_OPEN_KIND: Final = "payment-question"
+_ANSWERED_KIND: Final = "payment-answer"
+_DISMISSED_KIND: Final = "payment-dismissed"
 
 
 class Reason(StrEnum):
@@ -167,6 +167,7 @@ class QuestionIndex:
         return any(answer.events is None or event in answer.events for answer in answers)
 
     def is_open_without_reference(self, questions: Iterable[str]) -> bool:
+        """Whether one of these questions is open, and its payment was treated as having no reference."""
         payments = (self.open[question].value for question in questions if question in self.open)
         return any(not (payment.events or payment.reversal or is_legacy(payment)) for payment in payments)
 
@@ -219,10 +220,10 @@ class UnmatchedPaymentStore:
         self, documents: Documents, queries: Queries, vault: Vault, signer: Signer, entropy: Entropy
     ) -> None:
         self._queries = queries
-        self._open = RecordStore(documents, signer, entropy, _OPEN, UnmatchedPayment)
+        self._open = RecordStore(documents, signer, entropy, _OPEN_KIND, UnmatchedPayment)
         # Answers are raw JSON bytes, because releases up to 0.7.0 stored empty records.
-        self._answered = RecordStore(documents, signer, entropy, _ANSWERED, bytes)
-        self._dismissed = RecordStore(documents, signer, entropy, _DISMISSED, UnmatchedPayment)
+        self._answered = RecordStore(documents, signer, entropy, _ANSWERED_KIND, bytes)
+        self._dismissed = RecordStore(documents, signer, entropy, _DISMISSED_KIND, UnmatchedPayment)
         self._vault = vault
         self._entropy = entropy
         # The records with encrypted personal data, for key rotation and the vault audit.
@@ -288,8 +289,8 @@ class UnmatchedPaymentStore:
         return record if record is not None and await self._is_visible(record.value) else None
 
     async def _is_visible(self, question: UnmatchedPayment) -> bool:
-        """Hide a reversed payment's question until the reversal is accepted, lest the money be assigned
-        twice.
+        """Hide a reversed payment's question until the reversal is accepted, so that the money cannot be
+        assigned twice.
         """
         if not question.reversal:
             return True
@@ -354,7 +355,7 @@ class UnmatchedPaymentStore:
         key_id = min(keys)
         nonce = self._entropy.token(NONCE_BYTES)
         payer = encrypt_secret(value.payer, keys[key_id], nonce, document.event, question.id)
-        store = self._open if document.kind == _OPEN else self._dismissed
+        store = self._open if document.kind == _OPEN_KIND else self._dismissed
         if not await store.change(
             question, msgspec.structs.replace(value, keys=[*value.keys, key_id], payer=payer)
         ):
@@ -400,6 +401,7 @@ class UnmatchedPaymentStore:
         await self._open.remove(organizer, question.id)
 
     async def keep_dismissed(self, question: Record[UnmatchedPayment], now_ms: int) -> None:
+        """Store a copy of a dismissed question, from which it can be reopened until the copy expires."""
         expires_ms = now_ms + limits.DISMISSED_PAYMENT_DAYS * limits.DAY_MS
         await _copy(question, self._dismissed, question.value, now_ms, expires_ms)
 

@@ -15,7 +15,7 @@ from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount
 from veltrix.ports.system import Entropy
 
-_ACCOUNT_PAYMENTS_TRIED: Final = 5  # to tell whether a new key belongs to a known account
+_PAYMENTS_TRIED_MAX: Final = 5  # payments that are fetched to tell whether a new key is for a known account
 
 
 def live_account_id(provider: str, number: int) -> str:
@@ -82,6 +82,6 @@ class AccountNumbers:
                     await provider.look(credentials, payment.provider_id)
                     return True
                 refusals += 1
-                if refusals == _ACCOUNT_PAYMENTS_TRIED:
+                if refusals == _PAYMENTS_TRIED_MAX:
                     break
         return not refusals

@@ -111,6 +111,10 @@ class StoredProviderAccount(msgspec.Struct):
         return self.secret == other.secret or (has_same_token and not self.test)
 
     def is_same_account(self, other: StoredProviderAccount) -> bool:
+        """Whether both are the same account at the provider.
+
+        Test accounts share one `id`, so their API key or `id_at_provider` must match too.
+        """
         is_identified = self.secret == other.secret or self.id_at_provider == other.id_at_provider != ""
         return self.id == other.id and (is_identified or not self.test)
 
@@ -221,9 +225,7 @@ class AccountStore:
         return None if record is None or record.value.provider not in self.providers else record.value
 
     async def record_check(self, organizer: str, account: StoredProviderAccount, check: SecretCheck) -> None:
-        """Store the result of verifying a webhook's signature, unless the signing secret has changed
-        since.
-        """
+        """Store the result of a webhook's signature check, unless the signing secret has changed since."""
         if not account.notice_secret or account.notice_secret_check is check:
             return
         record = await self.records.get(organizer, _RECORD_ID)
@@ -247,6 +249,10 @@ class AccountStore:
     async def with_permissions(
         self, account: StoredProviderAccount, just_read: str = ""
     ) -> StoredProviderAccount:
+        """Return a copy of the account with the permissions that the provider now reports.
+
+        `just_read` is the id of an account whose statement was just read, which proves balance access.
+        """
         provider = self.providers[account.provider]
         return msgspec.structs.replace(
             account,
@@ -398,10 +404,11 @@ class ProviderAccounts:
         self, organizer: str, account: StoredProviderAccount, previous: StoredProviderAccount
     ) -> None:
         """Take omitted secrets from the `previous` account where they are valid, and set up the webhook."""
-        own_secret = previous.notice_secret if previous.is_same_account(account) else ""
-        # Releases up to 1.0.0 copied the signing secret from one account to the next.
-        is_shared = any(other.notice_secret == own_secret for other in account.replaced)
-        trusted_secret = "" if is_shared else own_secret
+        previous_secret = previous.notice_secret if previous.is_same_account(account) else ""
+        # Releases up to 1.0.0 copied the signing secret from one account to the next, so a secret that a
+        # replaced account also has may be wrong for this one.
+        is_shared = any(other.notice_secret == previous_secret for other in account.replaced)
+        trusted_secret = "" if is_shared else previous_secret
         has_received_webhooks = trusted_secret and previous.notice_secret_check is not SecretCheck.NOT_CHECKED
         if not (account.notice_secret or has_received_webhooks):
             provider = self._store.providers[account.provider]
@@ -409,8 +416,8 @@ class ProviderAccounts:
                 account.notice_secret = await provider.register_webhook(
                     ProviderAccount(account.secret, trusted_secret), self._notice_url(organizer, account)
                 )
-        account.notice_secret = account.notice_secret or own_secret
-        if own_secret and account.notice_secret == own_secret:
+        account.notice_secret = account.notice_secret or previous_secret
+        if previous_secret and account.notice_secret == previous_secret:
             account.notice_secret_check = previous.notice_secret_check
         if (
             previous.id == account.id or previous.test or account.test

@@ -1,4 +1,5 @@
-"""Suppresses the mails of online refunds that one mail about several occurrences announces."""
+"""Suppresses the mails about individual online refunds when one combined mail announces the refunds of
+several occurrences."""
 
 from __future__ import annotations
 
@@ -20,7 +21,10 @@ class AnnouncedRefunds:
         self._clock = clock
 
     async def suppress_refund_mail(self, organizer: str, registration: Registration) -> None:
-        """Call this before the command that makes the registration's money refundable."""
+        """Add the registration to `told` in its online payments, so that their refunds send no mail.
+
+        Call this before the command that makes the registration's money refundable.
+        """
 
         def mark(payment: PaymentRecord | None) -> PaymentRecord | None:
             if payment is None or registration.id in payment.told:

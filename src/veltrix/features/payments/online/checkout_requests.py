@@ -26,11 +26,15 @@ def checkout_request(
     registration: Registration,
     email: str,
 ) -> CheckoutRequest:
+    """Build the request. After paying or cancelling, the payer returns to the registration's page.
+
+    A payer at the door may not see the registration, and returns to a separate page.
+    """
     return_url = links.page(links.signer.link(registration.id, registration.holder))
     if payment.at_door:
         return_url = links.payer_page(registration)
     return_url += f"/paid?lang={payment.language}" if payment.on_page else "/paid"
-    if not payment.at_door:  # the registration drops the checkout's id once it is paid or closed
+    if not payment.at_door:  # the URL needs the id, which the registration forgets when the checkout ends
         return_url += f"{'&' if payment.on_page else '?'}payment={payment_id}"
     return CheckoutRequest(
         id=payment_id,

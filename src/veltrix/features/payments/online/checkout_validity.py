@@ -48,7 +48,8 @@ class CheckoutValidity:
     ) -> bool:
         """Whether the checkout may still be completed.
 
-        If `OpenPayment` has just been accepted, the rules have checked the event and computed the amount.
+        `is_just_opened` means that `OpenPayment` has just been accepted. The rules have then checked the
+        event and the amount, so these checks are skipped.
         """
         if await self.is_obsolete_test(record):
             return False
@@ -72,7 +73,7 @@ class CheckoutValidity:
         checkout, hold_deadline_ms = open_checkout_of(registration), registration.hold_deadline_ms
         if checkout is None or checkout.id != record.id or registration.status not in SEATED:
             return None
-        # `closing_until_ms` is set once the reservation has expired and only awaits the provider's result.
+        # `closing_until_ms` is set once the hold has expired and only awaits the provider's result.
         if checkout.closing_until_ms is not UNSET or (
             hold_deadline_ms is not None and hold_deadline_ms <= self._clock.now_ms()
         ):
@@ -80,6 +81,7 @@ class CheckoutValidity:
         return checkout
 
     async def _is_due(self, registration: Registration, checkout: OpenedPayment) -> bool:
+        """Whether the event is not cancelled, and the checkout's amount is still the amount due."""
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is EventStatus.CANCELLED:
             return False

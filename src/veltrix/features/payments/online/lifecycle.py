@@ -7,9 +7,9 @@ Each record has a due time (0: never), at which any process runs `_step`. A prov
 (`reactions.py`) makes it due early. Steps can be repeated after a crash, because request and command ids are
 derived from the payment's id.
 
-Only the holder of the record's lease opens the checkout. The request that begins a payment holds the first
-lease, and hands the payment to the workers if the provider is busy. Other requests await the owner's result.
-A request that starts a step passes on what it has read (`StepInputs`).
+Only the owner of the record's lease opens the checkout. The request that begins a payment is the first owner,
+and hands the payment to the workers if the provider is busy. Other requests await the owner's result. A
+request that starts a step passes the data that it has already loaded (`StepInputs`), to save reads.
 """
 
 from __future__ import annotations
@@ -84,9 +84,12 @@ _TAKEOVER_ROUNDS: Final = 8
 """The most steps that `take_over` runs after a restore to match a payment's refunds with the provider's."""
 _OPEN_COMMAND_TIMEOUT_MS: Final = 60_000
 """How long a new payment waits for its `OpenPayment` command to be accepted, before it is discarded."""
-PAYER_TAKES_OVER_S: Final = 2.5  # then a waiting payer's request may claim a payment from its owner
-_PAYER_POLL_S: Final = 0.25  # between that request's reads of the payment
-_PAYMENT_INPUTS_FRESH_S: Final = 1.0  # after its claim, a payment's step uses what the request has read
+PAYER_TAKES_OVER_S: Final = 2.5
+"""How long after a payment was claimed a waiting payer's request may take over its lease."""
+_PAYER_POLL_S: Final = 0.25
+"""How often a waiting payer's request reloads the payment."""
+_PAYMENT_INPUTS_FRESH_S: Final = 1.0
+"""How long after a payment was claimed its step may use already loaded data instead of reading it again."""
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
 """Sends the command that begins a payment, and may return its outcome. Raises `Problem` if it is refused."""
@@ -161,8 +164,8 @@ class OnlinePayments:
     ) -> Record[PaymentRecord]:
         """Return the open checkout for the amount due, or create one. Raises `Problem`.
 
-        With `at_door`, the payer may not see the registration. With `on_page`, they return to our page in
-        `language`, and unless at the door, pay for all occurrences of their booking.
+        With `at_door`, the payer may not see the registration. With `on_page`, the payer returns to our page
+        in `language`, and, except at the door, pays for all occurrences of the booking.
         """
         find_unpaid = partial(self.purchases.registrations_to_pay, all_dates=on_page and not at_door)
         requested, unpaid = registration, await find_unpaid(registration)
@@ -254,13 +257,14 @@ class OnlinePayments:
         return record
 
     async def _claim_for_payer(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
-        """Lease a waiting payment, unless its owner may still be alive. Workers wait much longer for that."""
+        """Claim a waiting payment, or return None if it was claimed recently or is no longer waiting."""
         has_owner = was_claimed_within(record, PAYER_TAKES_OVER_S, self._ports.clock.now_ms())
         return None if has_owner or record.value.stage is not Stage.WAITING else await self.work.claim(record)
 
     async def _open_or_queue(
         self, leased: Record[PaymentRecord], inputs: StepInputs
     ) -> Record[PaymentRecord]:
+        """Open the checkout now, or leave it to the workers if the provider is busy."""
         throttle = self._throttle(leased.document.organizer)
         if self.is_provider_busy(leased):
             throttle.enqueue(leased.id)
@@ -273,9 +277,10 @@ class OnlinePayments:
         return throttle.is_crowded or throttle.wait_s > _MAX_WAIT_S
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
-        """Poll for a returning payer. A rate-limited first poll jumps the queue: no webhook may come.
+        """Poll for a payer who returns from the checkout.
 
-        Returns None if the order has the money, and a worker is about to store the payment.
+        If the rate limit prevents the first poll, that poll goes to the front of the queue, because a webhook
+        may never come. Returns None if the order has the money, and a worker is about to store the payment.
         """
         polled = await self.requested_polls.poll_until_credited(record)
         if polled is None:
@@ -309,12 +314,13 @@ class OnlinePayments:
     ) -> Record[PaymentRecord] | None:
         """Return the checkout that the holder may pay, after waiting a few seconds for it to open."""
         record = await self.find_open_checkout(organizer, registration)
-        record = record or await self.records.get(organizer, payment_id(registration))  # not decided yet
+        # The registration does not name the checkout until `OpenPayment` is decided.
+        record = record or await self.records.get(organizer, payment_id(registration))
         record = record and await self._await_checkout(record)
         return None if record is None or await self.is_outdated(record) else record
 
     def wait_s(self, record: Record[PaymentRecord]) -> float:
-        """Return the estimated seconds that a payment stays in the queue, of which a backoff is no part."""
+        """Estimate the seconds that a payment stays in the queue; 0 if it is waiting for a later retry."""
         is_queued = record.document.due_ms <= self._ports.clock.now_ms() + _RETRY_DELAY_MS
         if record.value.stage is not Stage.WAITING or not is_queued:
             return 0.0
@@ -374,7 +380,8 @@ class OnlinePayments:
         self, record: Record[PaymentRecord], account: StoredProviderAccount, inputs: StepInputs
     ) -> Record[PaymentRecord]:
         payment, status = record.value, None
-        if payment.has_unread_webhook:  # it is usually paid, and then only the order's later state matters
+        # After a webhook the checkout is usually paid, so poll first and then load up-to-date registrations.
+        if payment.has_unread_webhook:
             if (latest := await self._await_turn(record, Endpoint.STATUS)).value.stage is not Stage.OPEN:
                 return latest
             provider = self.accounts.providers[payment.provider]
@@ -451,6 +458,7 @@ class OnlinePayments:
         return await self.problems.update(record)
 
     async def holdings_of(self, record: Record[PaymentRecord]) -> dict[str, PaymentShare]:
+        """Return the payment's share in each registration that has its money, by registration id."""
         bought = [
             *await self.purchases.load_registrations(record.value),
             *await self.purchases.load_transferred(record.value),
@@ -488,7 +496,10 @@ class OnlinePayments:
         self.work.wake()
 
     async def _front_of_queue_ms(self, now_ms: int) -> int | None:
-        """Return a due time just ahead of all due work, if any. An earlier one would look like a stall."""
+        """Return a due time just ahead of all due work, or None if no work is due.
+
+        A much earlier time would make the queue look stalled.
+        """
         for first in await self.records.due(now_ms, limit=1):
             return first.document.due_ms - (0 if first.value.has_unread_webhook else 1)
         return None
@@ -558,7 +569,7 @@ class OnlinePayments:
         if not await self._validity.is_payable(record, held, is_just_opened=inputs.opened is not None):
             return await self._close(record)  # the order changed while it was queued
         payment = replace(record.value)
-        if payment.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
+        if payment.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:
             payment.closes_ms = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000
             payment.attempt += 1
             record = await self._store(record, payment, record.document.due_ms)
@@ -586,7 +597,7 @@ class OnlinePayments:
         payment.stage, payment.provider_id, payment.url = Stage.OPEN, checkout.id, checkout.url
         due_ms = next_poll_ms(record, held, self._ports.clock.now_ms())
         stored = await self._store(record, payment, due_ms)
-        if stored.value == record.value:  # the lease was lost to a slow provider, but the checkout is good
+        if stored.value == record.value:  # the lease expired during a slow call, but the checkout is valid
             return await self._store(stored, payment, due_ms)
         return stored
 
@@ -700,7 +711,7 @@ class OnlinePayments:
         payment.stage, payment.url, payment.paid_ms = Stage.PAID, "", now_ms
         payment.amount_minor, payment.reference = status.paid_minor, status.reference
         payment.update_from(status, now_ms)
-        late = list[tuple[PaymentShare, int]]()
+        late_shares = list[tuple[PaymentShare, int]]()
         for registration, amount_minor, decided in recorded:
             updated = payment.note_decision(decided)
             if (
@@ -716,19 +727,20 @@ class OnlinePayments:
                 )
                 refund.recorded = False
             elif updated is not None:
-                for share in await self._holdings_after_payment(record.id, updated):
+                for share in await self._shares_after_payment(record.id, updated):
                     registration_id = share.registration.id
                     requested = [other for other in payment.refunds if other.registration == registration_id]
                     late_minor = too_late_minor(share) - sum(refund.amount_minor for refund in requested)
                     if share.is_inactive and late_minor > 0:  # the organizer may have refunded it
-                        late.append((share, late_minor))
-        self.refunds.add_late(payment, record.id, late)
+                        late_shares.append((share, late_minor))
+        self.refunds.add_late(payment, record.id, late_shares)
         return payment
 
-    async def _holdings_after_payment(
-        self, payment_id: str, registration: Registration
-    ) -> list[PaymentShare]:
-        """Return the shares for which a payment may be too late, following transfers if cancelled."""
+    async def _shares_after_payment(self, payment_id: str, registration: Registration) -> list[PaymentShare]:
+        """Return the shares for which a payment may be too late.
+
+        If the event is cancelled, these include the registrations to which tickets were transferred.
+        """
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
             return [payment_share_of(event, registration, payment_id)]

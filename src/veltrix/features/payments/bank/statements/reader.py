@@ -173,7 +173,7 @@ class _ReferenceFinder:
         """Return the referenced ticket numbers by event id, preferring the payer's message to other cells."""
         references: dict[str, list[int]] = {}
         for text in (transaction.text, transaction.other_text):
-            # Each event that is found is masked in the first map, so that the next search finds another.
+            # A found event's key is blanked in `not_found_yet`, so that the next search finds another event.
             not_found_yet = ChainMap({}, self._one_event_by_key)
             while matched_event := named_event(text, not_found_yet):
                 key = event_key(matched_event)

@@ -36,11 +36,13 @@ from veltrix.ports.payment_provider import DisputeStatus, Movement, MovementKind
 from veltrix.ports.payment_setup import Send
 from veltrix.ports.registration import Ports
 
-_STATEMENTS_SCHEDULED_CACHED: Final = 1_000  # provider accounts
-_STATEMENT_SCHEDULED_FRESH_S: Final = 300.0
-"""After this time, a payment checks again that its account's statement is read."""
-_STATEMENT_LEAD_MS: Final = 32 * 86_400_000  # a provider's statement begins so long before the first event
-_STATEMENT_OVERLAP_MS: Final = 3_600_000  # of two readings, because the provider's clock may differ
+_SCHEDULED_CACHE_SIZE: Final = 1_000  # provider accounts
+_SCHEDULED_CACHE_TTL_S: Final = 300.0
+"""After this time, a payment checks again that readings are scheduled for its account."""
+_STATEMENT_LEAD_MS: Final = 32 * 86_400_000
+"""How long before the creation of the organizer's first event the first reading begins."""
+_STATEMENT_OVERLAP_MS: Final = 3_600_000
+"""How much two readings overlap, because the provider's clock may differ from ours."""
 
 _REVERSAL_SUFFIX: Final = "-reversed"
 """The id suffix of a row that reverses another row."""
@@ -95,7 +97,7 @@ class ProviderStatements:
         self._progress = RecordStore(ports.documents, signer, ports.entropy, "provider_statement", _Progress)
         self.rows = ProviderRows(ports.documents, signer, ports.entropy)
         self._scheduled: TTLCache[tuple[str, str], bool] = TTLCache(
-            _STATEMENTS_SCHEDULED_CACHED, _STATEMENT_SCHEDULED_FRESH_S, ports.clock.monotonic_s
+            _SCHEDULED_CACHE_SIZE, _SCHEDULED_CACHE_TTL_S, ports.clock.monotonic_s
         )
         """The accounts that were recently seen to have a progress record."""
         self.work = DueWork(WorkKind.STATEMENT, self._progress, self._step, retries)
@@ -150,8 +152,7 @@ class ProviderStatements:
         )
 
     async def read_until(self, organizer: str, until_ms: int, *, required: bool) -> dict[str, bool]:
-        """Read all live accounts' statements up to this time, and return by account id whether that
-        succeeded.
+        """Read all live accounts' statements up to `until_ms`. Return by account id whether that succeeded.
 
         An outage raises `PortError` only if `required`.
         """

@@ -1,4 +1,4 @@
-"""The steps that test an organizer's Stripe or Mollie account, so that mistakes show before a sale opens.
+"""The steps that test an organizer's Stripe or Mollie account, to find mistakes before a sale opens.
 
 With any API key, `CheckRun.start` probes the permissions and opens checkouts that stay unpaid. With a test
 key, the organizer then pays twice: the first payment is refunded, and the second is disputed. A step that
@@ -34,7 +34,7 @@ from veltrix.ports.payment_provider import (
 )
 from veltrix.ports.payment_setup import ONLY_CURRENCY, Permission
 
-_ACCOUNT_CHECK_PATIENCE_MS: Final = 60_000  # for a webhook, a dispute or a fee after a test payment
+_PROVIDER_WAIT_MAX_MS: Final = 60_000  # how long a step waits for a webhook, a dispute or a fee
 
 _Action = Callable[[], Awaitable[object]]
 CHECK_PAYMENT_PREFIX: Final = "chk_"
@@ -202,15 +202,18 @@ class CheckRun:
 
     def _expects_expiry_webhook(self) -> bool:
         """Whether the check has closed a checkout, which the provider reports with a signed webhook."""
-        working = {
+        unfailed_kinds = {
             step.name.partition("/")[0]
             for step in self._check.steps.values()
             if step.state is not CheckState.FAILED
         }
-        return self._traits.signs_webhooks and {"webhook", "method"} <= working
+        return self._traits.signs_webhooks and {"webhook", "method"} <= unfailed_kinds
 
     async def _check_signing_secret(self) -> None:
-        """Require a webhook about this check. If an earlier one was valid, the result need not wait."""
+        """Require a webhook for this check, which proves that the signing secret is right.
+
+        If an earlier webhook was accepted, the step counts as untested instead of waiting meanwhile.
+        """
         if not self._check.webhooks:
             was_valid = self._account.notice_secret_check is SecretCheck.ACCEPTED
             raise self._wait_or_fail("no_delivery", CheckState.UNTESTED if was_valid else CheckState.WAITING)
@@ -259,7 +262,7 @@ class CheckRun:
     def _wait_or_fail(self, reason: str, meanwhile: CheckState = CheckState.WAITING) -> _NotPassed:
         """Return a waiting outcome, or a failure with this reason once the wait has timed out."""
         waited_ms = self._now_ms - self._check.waiting_ms.setdefault(reason, self._now_ms)
-        is_late = waited_ms >= _ACCOUNT_CHECK_PATIENCE_MS
+        is_late = waited_ms >= _PROVIDER_WAIT_MAX_MS
         return _NotPassed(reason) if is_late else _NotPassed("wait", meanwhile)
 
     async def _check_refund(self) -> None:

@@ -13,8 +13,8 @@ from msgspec import Meta
 
 from veltrix.ports.payment_setup import Send
 
-_ACCOUNT_CHECK_EXCHANGES_MAX: Final = 200  # in a transcript
-_ACCOUNT_CHECK_ITEMS_MAX: Final = 20  # of each list in a transcript
+_TRANSCRIPT_EXCHANGES_MAX: Final = 200
+_LIST_ITEMS_MAX: Final = 20  # longer lists in a response are truncated
 
 _KEPT_FIELDS: Final = re.compile(
     r"id|object|resource|type|mode|livemode|method|currency|value|fee|amount(_total|_refunded)?|code|param|field"
@@ -49,14 +49,14 @@ async def record_exchange(transcript: list[ProviderExchange], request: str, send
         response = msgspec.json.encode(_redact(msgspec.json.decode(body))).decode()
     except msgspec.DecodeError:
         response = ""
-    if len(transcript) < _ACCOUNT_CHECK_EXCHANGES_MAX:
+    if len(transcript) < _TRANSCRIPT_EXCHANGES_MAX:
         transcript.append(ProviderExchange(request, status, response))
     return status, body
 
 
 def _redact(value: Any, field: str = "") -> Any:
     if isinstance(value, list):
-        return [_redact(item, field) for item in value[:_ACCOUNT_CHECK_ITEMS_MAX]]
+        return [_redact(item, field) for item in value[:_LIST_ITEMS_MAX]]
     if isinstance(value, dict):
         if field in _FREE_FORM_FIELDS:
             return {name: item for name, item in value.items() if _OWN_VALUE.fullmatch(str(item))}
