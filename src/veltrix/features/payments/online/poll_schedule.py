@@ -20,7 +20,8 @@ def next_poll_ms(record: Record[PaymentRecord], registrations: Sequence[Registra
     """Return the time of the next poll, which is no later than the registrations' first hold deadline."""
     age_ms = now_ms - record.document.created_ms
     interval_ms = next(
-        (ms for ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms), _INTERVALS_MS[-1]
+        (candidate_ms for candidate_ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms),
+        _INTERVALS_MS[-1],
     )
     return min(
         [

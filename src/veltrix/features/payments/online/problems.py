@@ -228,10 +228,10 @@ class PaymentProblemIndex:
         organizer = record.document.organizer
         if not (payment.refunds or payment.listed or _has_problem(payment)):
             return record
-        indexed = None
-        while (latest := await self._payments.get(organizer, record.id)) and latest.value != indexed:
+        indexed_payment = None
+        while (latest := await self._payments.get(organizer, record.id)) and latest.value != indexed_payment:
             await self._write_indexes(latest)
-            indexed = latest.value
+            indexed_payment = latest.value
         # `listed` remembers that the payment is indexed, so that a later call removes a solved problem.
         if _has_problem(payment) == payment.listed:
             return record
@@ -257,10 +257,11 @@ class PaymentProblemIndex:
         failures = await self._failures.for_payment(draft)
         problems = _open_problems(draft.value, failures)
         resolved_refund_ids = set[str]()
-        is_owed = any(failure.owed_minor for failure in failures)  # if so, `returned` covers only these
+        # If some failures left a debt, `returned` applies only to those. Otherwise it applies to open ones.
+        is_owed = any(failure.owed_minor for failure in failures)
         for failure in failures:
-            is_returned = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
-            if is_returned and not await self._record_manual_refund(draft, failure):
+            is_repaid = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
+            if is_repaid and not await self._record_manual_refund(draft, failure):
                 return None
             if returned or failure.refund.nothing_owed:
                 resolved_refund_ids.add(failure.refund.id)

@@ -25,7 +25,7 @@ _CURRENCIES_BY_TRIAL_PRICE: Final = {
     1_000: "JPY",
     3_500: "HUF",
 }
-"""The prices of an account check's payments, in major units."""
+"""The price of an account check's test payments in major units, with the currencies that use this price."""
 
 
 class UnpayablePrice(NamedTuple):
@@ -58,7 +58,7 @@ def refused_price(traits: ProviderTraits, prices: Iterable[tuple[int, str]]) -> 
 def trial_price_minor(currency: str) -> int:
     """Return a round price for an account check's test payments, well above the providers' minimum."""
     prices = (price for price, codes in _CURRENCIES_BY_TRIAL_PRICE.items() if currency in codes)
-    major_units = next(prices, 50_000)  # the unit of another currency may be worth very little
+    major_units = next(prices, 50_000)  # high, because an unlisted currency's unit may be worth very little
     return major_units * int(10 ** MINOR_DIGITS[currency])
 
 

@@ -41,7 +41,7 @@ _EXTEND_COMMAND: Final = "opened"
 _EXTEND_INTERVAL_MS: Final = 60_000
 """How often a hold is extended while the provider fails to open its checkout."""
 _LONG_WAIT_MS: Final = 10_000
-"""A payer who waited this long for the checkout gets an expiring hold extended, to have time to pay."""
+"""If a payer has waited this long for the checkout, an expiring hold is extended to leave time to pay."""
 
 
 class RecordedPaymentResult(NamedTuple):
@@ -59,7 +59,7 @@ class RecordedPaymentResult(NamedTuple):
         updated = self.decided.registration
         if updated is None or updated.account is UNSET or updated.version <= self.registration.version:
             return False
-        # The account lists what each part of a payment is used for (its `pot`): a price, a fee or a refund.
+        # Each part of a payment is in a pot, which says what the part is used for.
         return self.amount_minor == sum(
             funds.amount_minor
             for funds in updated.account.funds
@@ -284,8 +284,10 @@ class Purchases:
     async def _send_paid_mail(
         self, record: Record[PaymentRecord], recorded: Sequence[RecordedPaymentResult]
     ) -> None:
-        """Send one mail about all occurrences that the payment paid for. Money for a cancelled one is
-        refunded, with a mail of its own."""
+        """Send one mail about all active occurrences that the payment paid for.
+
+        Money for a cancelled occurrence is refunded, and that refund has a mail of its own.
+        """
         accepted = [share for share in recorded if share.decided.is_accepted]
         if not accepted:
             return
@@ -325,7 +327,7 @@ def closing_periods(numbered: NumberedFact) -> int:
     """Return how long an expired hold has waited for its checkout to close, in `PAYMENT_CLOSING_S` periods.
 
     Seats are not released while the buyer could still pay, so the hold is extended period by period.
-    `numbered` is the message about a registration's change; the result is 0 unless that is such an extension.
+    The result is 0 unless the fact `numbered` is such an extension.
     """
     registration = numbered.fact.registration
     if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:

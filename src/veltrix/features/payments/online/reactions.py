@@ -1,4 +1,8 @@
-"""Reacts to the facts that call for work on an online payment: a refund, or closing a lost checkout."""
+"""Reacts to the facts that call for work on an online payment.
+
+One reaction schedules a payment when a registration may need a refund from it. The other closes a checkout
+whose record was lost in a restore of a backup.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +33,7 @@ class _ClosingCheckout(NamedTuple):
     registration: str
     payment: str
     is_first_period: bool
+    """Whether the hold has waited for only one closing period so far (see `closing_periods`)."""
 
 
 class PaymentReactions:
@@ -43,14 +48,17 @@ class PaymentReactions:
         )
 
     async def check_failures(self) -> None:
-        """Have failed refunds and chargebacks checked, because new rules may be able to record them."""
+        """Schedule the payments with a failed refund or chargeback, which new rules may be able to record."""
         for organizer in await self._queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
             for record in await self._payments.problems.list_indexed(organizer):
                 if record.value.blocks_automatic_refunds:
                     await self._payments.records.make_due(record, self._clock.now_ms())
 
     async def _check_refunds(self, organizer: str, registration_id: str) -> None:
-        """Make the payments due that a registration needs checked now, whatever it needed at the fact."""
+        """Schedule the online payments from which the registration may need a refund.
+
+        This uses the registration's current state, which may be newer than the triggering fact.
+        """
         registration = await self._queries.registration(registration_id, deleted=True)
         if registration is None:
             return
@@ -60,20 +68,23 @@ class PaymentReactions:
             return record.value
 
         records = self._payments.records
-        payments = set(_payments_to_check(registration))
-        # A chargeback also takes undecided money, but only the registration that paid knows of it.
-        for payment in sorted(_undecided_payments(registration) - payments):
-            if (record := await records.get(organizer, payment)) and record.value.withdrawn_minor:
-                payments.add(payment)
-        for payment in sorted(payments):
-            await records.make_due(await records.get(organizer, payment), self._clock.now_ms(), note_version)
+        payment_ids = set(_payments_to_check(registration))
+        # A chargeback is also offset against undecided money. Only the registration that started the payment
+        # lists the withdrawal, so the payment's record is checked.
+        for payment_id in sorted(_undecided_payments(registration) - payment_ids):
+            if (record := await records.get(organizer, payment_id)) and record.value.withdrawn_minor:
+                payment_ids.add(payment_id)
+        for payment_id in sorted(payment_ids):
+            await records.make_due(
+                await records.get(organizer, payment_id), self._clock.now_ms(), note_version
+            )
             self._payments.work.wake()
 
     async def _close_if_lost(self, organizer: str, closing: _ClosingCheckout) -> None:
         """Close a checkout whose record was lost in a restore, so that its hold can end.
 
-        It cannot be polled, so a comparison with the provider must first show whether it was paid. Each
-        extension of the hold repeats this.
+        Such a checkout cannot be polled, so a comparison with the provider (see `takeover.py`) must first
+        show whether it was paid. This method runs again each time the hold is extended.
         """
         if await self._payments.records.get(organizer, closing.payment):
             return
@@ -89,6 +100,7 @@ class PaymentReactions:
 
 
 def _registration_to_check(numbered: NumberedFact) -> str | None:
+    """Return the id of the fact's registration if its online payments may need work, and otherwise None."""
     registration = numbered.fact.registration
     if registration and (_payments_to_check(registration) or _undecided_payments(registration)):
         return registration.id
@@ -96,6 +108,7 @@ def _registration_to_check(numbered: NumberedFact) -> str | None:
 
 
 def _closing_checkout(numbered: NumberedFact) -> _ClosingCheckout | None:
+    """Return the checkout for whose closing the fact extends a hold, or None for any other fact."""
     registration = numbered.fact.registration
     if (
         registration

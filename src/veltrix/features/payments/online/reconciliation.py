@@ -201,9 +201,7 @@ class Reconciliation:
                 return
 
     async def _is_settled(self, organizer: str, provider_payment: KnownPayment) -> bool:
-        """Whether a payment without a record was already reported to the organizer and has been dealt
-        with.
-        """
+        """Whether a payment without a record was listed as unaccounted, and has since been settled."""
         unaccounted = await self._unaccounted.get(organizer, derived_id(provider_payment.id))
         return unaccounted is not None and not await self._unaccounted.is_unsettled(unaccounted.value)
 

@@ -91,7 +91,7 @@ class OnlineRefund(msgspec.Struct):
     state: RefundState = RefundState.REQUESTED
     provider_id: str = ""
     attempt: int = 1
-    """Counts the requests to the provider."""
+    """The number of the current attempt to request the refund from the provider."""
     detail: str = ""
     """Why the refund failed."""
     recorded: bool = True
@@ -211,7 +211,9 @@ class PaymentRecord(msgspec.Struct):
     respond_by_ms: int = 0
     """The deadline of an unanswered dispute."""
     reported_status: DisputeStatus | None = None
+    """The dispute's status as the provider last reported it."""
     announced_status: DisputeStatus | None = None
+    """The value of `reported_status` when the dispute was last checked for changes to announce."""
     is_old_dispute: bool = False
     """Whether the dispute predates recorded chargebacks, and may have been entered as a manual refund."""
     has_unpaid_tickets: bool = False
@@ -246,9 +248,7 @@ class PaymentRecord(msgspec.Struct):
         return self.provider_id.startswith("cs_test_")
 
     def set_mode(self, *, is_test: bool | None) -> None:
-        """Complete an old record that does not say whether it was a test.
-
-        None means that this is still unknown.
+        """Complete an old record that does not say whether it was a test. With None, that stays unknown.
 
         The mode is stored as a suffix of `account`. An old test was booked as real money, and needs reversal.
         """
@@ -376,7 +376,7 @@ class PaymentRecord(msgspec.Struct):
         """Update the paid payment from the provider's status."""
         self.looked_ms = now_ms
         self.set_mode(is_test=status.is_test)
-        if status.refunded_minor is not None:  # otherwise the key may not read the charge
+        if status.refunded_minor is not None:  # None means that the API key may not read the charge
             self._update_dispute(status)
         self.fee_minor = self.fee_minor if status.fee_minor is None else status.fee_minor
         # A different total means that the provider's list of refunds has to be read.
@@ -407,7 +407,8 @@ class PaymentRecord(msgspec.Struct):
 
 
 Submit = Callable[[Record[PaymentRecord], Command, str], Awaitable[DecidedCommand | None]]
-"""Submits a command that follows from a payment, under a name that is part of its id. None if undecided."""
+"""Submits a command that follows from a payment. The string becomes part of the command's id. The result is
+None while the decision is pending."""
 
 
 def payment_command_id(event: Event, payment: str, name: str) -> str:

@@ -83,7 +83,7 @@ class RefundTakeover:
         reloaded shares.
         """
         payment = draft.value
-        unknown = list[ProviderRefund]()
+        unknown_refunds = list[ProviderRefund]()
         known_ids = {refund.provider_id for refund in payment.refunds}
         initial_count = len(payment.refunds)
         for remote in provider_refunds:
@@ -101,15 +101,15 @@ class RefundTakeover:
                 for part, share in parts:
                     self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), share)
             elif remote.state is not RefundState.FAILED:
-                unknown.append(remote)
-        if len(payment.refunds) > initial_count or not unknown:
+                unknown_refunds.append(remote)
+        if len(payment.refunds) > initial_count or not unknown_refunds:
             return len(payment.refunds) > initial_count
         # Our unsent refunds are withdrawn first, because the unknown ones may cover the same money.
         if requested := [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]:
             for refund in requested:
                 await self._withdraw(draft, shares, refund)
         else:
-            self._allocate(draft, shares, unknown)
+            self._allocate(draft, shares, unknown_refunds)
         return True
 
     async def book(self, draft: Draft, shares: Shares) -> bool:
@@ -147,8 +147,8 @@ class RefundTakeover:
             decision, numbered_fact = result
             if numbered_fact is None or (registration := numbered_fact.fact.registration) is None:
                 continue
-            cancelled = payment_command_id(event, draft.id, f"{refund_id}/{RefundStatus.CANCELLED}")
-            if decision.outcome is Outcome.ACCEPTED and await self._queries.decision(cancelled) is None:
+            cancellation_id = payment_command_id(event, draft.id, f"{refund_id}/{RefundStatus.CANCELLED}")
+            if decision.outcome is Outcome.ACCEPTED and await self._queries.decision(cancellation_id) is None:
                 return shares.get(registration.id)
         return None
 
@@ -240,9 +240,7 @@ class RefundTakeover:
         return refund
 
     async def _book(self, draft: Draft, refund: OnlineRefund, share: PaymentShare) -> bool:
-        """Record a refund in its registration, first as begun and then as sent.
-
-        False while that is pending.
+        """Record a refund in its registration as begun, and then as sent. Returns False while pending.
 
         `refund.recorded` is false if the registration does not have the money, or refuses the command.
         """

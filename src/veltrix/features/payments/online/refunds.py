@@ -52,8 +52,10 @@ from veltrix.ports.system import Clock
 _log = get_logger("registration")
 
 _RETRY_DELAY_MS: Final = 2_000
-_PAYMENT_UNSETTLED_POLL_DAYS: Final = 2  # with a dispute, or a refund that waits for balance
-_REFUND_GATHER_MS: Final = 3_000  # the wait to combine refunds for several dates of one payment
+_PAYMENT_UNSETTLED_POLL_DAYS: Final = 2
+"""The longest base interval between polls while a payment has a dispute, a waiting refund or a reversal."""
+_REFUND_GATHER_MS: Final = 3_000
+"""How long to wait for the refunds of a booking's other occurrences, so that all are sent as one."""
 _LEASE_MS: Final = round(limits.WORK_LEASE_S * 1000)
 _CHARGED_BACK: Final = "the bank has taken the money back"
 
@@ -247,11 +249,11 @@ class OnlineRefundProcessor:
             return _RETRY_DELAY_MS
         if _are_outdated(shares, payment):
             return 0
-        before = deepcopy(payment.refunds)
+        refunds_before = deepcopy(payment.refunds)
         payment.refunds_unread = await self._takeover.take_over(draft, shares, provider_refunds)
         if not payment.refunds_unread:
             return None
-        return _RETRY_DELAY_MS if payment.refunds == before else 0
+        return _RETRY_DELAY_MS if payment.refunds == refunds_before else 0
 
     async def _cancel_if_waiting(
         self, draft: Record[PaymentRecord], account: StoredProviderAccount, refund: ProviderRefund
@@ -522,8 +524,8 @@ def _are_outdated(shares: Mapping[str, PaymentShare], payment: PaymentRecord) ->
 
 
 def _share_after(draft: Record[PaymentRecord], share: PaymentShare, decided: DecidedCommand) -> PaymentShare:
-    after = draft.value.note_decision(decided)
-    return share if after is None else payment_share_of(share.event, after, draft.id)
+    updated = draft.value.note_decision(decided)
+    return share if updated is None else payment_share_of(share.event, updated, draft.id)
 
 
 def _is_announced(payment: PaymentRecord, refund: OnlineRefund) -> bool:

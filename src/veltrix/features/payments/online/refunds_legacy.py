@@ -4,9 +4,9 @@ Those rules did not mark a failure in the registration: the money just became re
 payment's record shows the failure. Such a refund must not be sent again automatically. Once the event runs on
 newer rules, the failure is added to the registration's account (its list of payments and refunds).
 
-One payment can cover several registrations. Each has a share, and `share.line` has
-its amounts: `held_minor` has not been refunded yet. Of that, `automatic_minor` is due for an automatic
-refund, and `undecided_minor` awaits the organizer's decision.
+One payment can cover several registrations. Each has a share, and `share.line` has its amounts: `held_minor`
+has not been refunded yet. Of that, `automatic_minor` is due for an automatic refund, and `undecided_minor`
+awaits the organizer's decision.
 """
 
 from __future__ import annotations

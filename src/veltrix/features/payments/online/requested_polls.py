@@ -19,10 +19,14 @@ from veltrix.foundation.jobs.due_work import DueWork, was_claimed_within
 from veltrix.foundation.records.store import Record
 from veltrix.ports.system import Clock
 
-_REQUESTED_POLL_PAUSE_S: Final = 1.0  # between two polls of one payment that visitors cause
-_CONFIRMATION_PAUSES_S: Final = (0.5, 0.5, 0.5)  # if a buyer returns just after the webhook
-_WEBHOOK_GRACE_S: Final = 0.05  # if a buyer returns before the webhook
-REQUESTED_POLLS_QUEUE_S: Final = 1.0  # how much of the provider's time such polls may fill
+_REQUESTED_POLL_PAUSE_S: Final = 1.0
+"""The minimum time between two polls that visitors trigger for one payment."""
+_CONFIRMATION_PAUSES_S: Final = (0.5, 0.5, 0.5)
+"""The pauses between reloads of a payment, while a returning buyer waits for a worker to handle a webhook."""
+_WEBHOOK_GRACE_S: Final = 0.05
+"""How long to wait for the webhook if the buyer returns before it."""
+REQUESTED_POLLS_QUEUE_S: Final = 1.0
+"""No poll is added if it would have to wait longer than this for the provider's rate limit."""
 
 _PaymentUpdate = Callable[[Record[PaymentRecord]], Awaitable[Record[PaymentRecord]]]
 
@@ -58,7 +62,10 @@ class RequestedPolls:
                     credit.set_result(None)
 
     async def poll_until_credited(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
-        """Like `poll`, but return None as soon as a worker has credited the order, if that is all to show."""
+        """Like `poll`, but return None as soon as a worker has recorded the money in the order.
+
+        The early return applies only to a payment for a single registration and without a `return_url`.
+        """
         payment, credit = record.value, asyncio.Future[None]()
         if not (payment.dates or payment.transferred or payment.return_url):
             credit = self._credits.setdefault(record.id, credit)
@@ -73,7 +80,10 @@ class RequestedPolls:
     async def poll(
         self, record: Record[PaymentRecord], credit: asyncio.Future[None] | None = None
     ) -> Record[PaymentRecord]:
-        """Return the payment's latest state, asking the provider if the rate limit allows it."""
+        """Return the payment's latest state, asking the provider if the rate limit allows it.
+
+        `credit` completes when the order has the money, which ends the wait for a worker.
+        """
         if record.value.has_unread_webhook and self._expects_worker(record):
             credit = credit or asyncio.Future()
             record = await self._await_worker(record, credit)
@@ -101,7 +111,7 @@ class RequestedPolls:
             ended.set()
 
     def _expects_worker(self, record: Record[PaymentRecord]) -> bool:
-        """Whether a worker is about to poll. After an outage, the worker has given up or backs off."""
+        """Whether the payment is due or was just claimed. If not, it is waiting for a later retry."""
         now_ms = self._clock.now_ms()
         is_due = record.document.due_ms <= now_ms
         return is_due or was_claimed_within(record, sum(_CONFIRMATION_PAUSES_S), now_ms)

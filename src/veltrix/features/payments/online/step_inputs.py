@@ -1,4 +1,7 @@
-"""What a request passes to a payment's step, so that the step need not read it again."""
+"""Data that a request has already loaded, and passes to the next step of an online payment to save reads.
+
+The steps are in `lifecycle.py`.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +17,22 @@ from veltrix.ports.vault import Vault
 
 
 class StepInputs(NamedTuple):
-    """The step reads whatever is missing, and everything if its lease is not new."""
+    """Optional inputs for a step, which loads any that are missing.
+
+    The step ignores all inputs unless the payment was claimed very recently, because they may be outdated.
+    """
 
     account: StoredProviderAccount | None = None
     email: str = ""
+    """The address of the registration's contact; empty if it was not loaded."""
     opened: Registration | None = None
-    """The registration as `OpenPayment` has just left it."""
+    """The state of the registration right after `OpenPayment` was accepted."""
 
     def after_opening(self, payment: PaymentRecord, outcome: object) -> StepInputs:
-        """Add the result of `OpenPayment`, unless that is an earlier request's or has another contact."""
+        """Return the inputs with the registration from `outcome`, the result of `OpenPayment`.
+
+        If there is no new result, or the registration's contact is not the payer, only the account is kept.
+        """
         if isinstance(outcome, DecidedCommand) and outcome.result_fact and not outcome.replayed:
             opened = outcome.result_fact.fact.registration
             if opened is not None and opened.payload == payment.payer:
@@ -36,7 +46,10 @@ NO_INPUTS: Final = StepInputs()
 async def read_inputs(
     accounts: AccountStore, vault: Vault, organizer: str, order: Registration
 ) -> StepInputs:
-    """Read the account and the contact's address together. A payment may begin while the vault fails."""
+    """Load the account and the contact's address concurrently.
+
+    If the address cannot be read, it is left empty, so that a payment can begin during a vault outage.
+    """
     account, email = await asyncio.gather(
         accounts.current_account(organizer), contact_email(vault, order), return_exceptions=True
     )

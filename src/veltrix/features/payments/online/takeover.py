@@ -53,7 +53,8 @@ from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
 
-_COMPARISON_REPEAT_MIN_S: Final = 300  # after a restore, while forgotten checkouts may be open; then doubled
+_COMPARISON_REPEAT_MIN_S: Final = 300
+"""The shortest pause before a complete comparison is repeated. The pause doubles as time passes."""
 
 _RETURN_URL: Final = re.compile(r"/(r|pay)/([^/]+)/paid(?:\?lang=([\w-]+))?(?:[?&]payment=\w+)?$")
 """The pattern of a return URL.
@@ -61,7 +62,7 @@ _RETURN_URL: Final = re.compile(r"/(r|pay)/([^/]+)/paid(?:\?lang=([\w-]+))?(?:[?
 Its groups are the page (`pay` at the door), the signed link and the language.
 """
 _MAX_CHECKOUT_LIFETIME_MS: Final = 15 * limits.DAY_MS
-"""That of a bank transfer at Mollie. Cards and wallets take at most three days."""
+"""How long a bank transfer at Mollie stays payable. Cards and wallets take at most three days."""
 
 
 class CheckoutOrigin(NamedTuple):
@@ -78,7 +79,7 @@ class CheckoutOrigin(NamedTuple):
 class PaymentTakeover:
     """Runs the comparisons.
 
-    `counts` has this process's numbers of compared `payments`, `payments_taken_over` and
+    `counts` has this process's totals, under the keys `payments` (compared), `payments_taken_over` and
     `refunds_taken_over`.
     """
 
@@ -273,9 +274,7 @@ class PaymentTakeover:
         await self._store.add(organizer, provider_payment.id, unaccounted, now_ms, event, is_due=needs_poll)
 
     async def _occurrences(self, registration: Registration) -> list[BookedOccurrence]:
-        """Return the registration and those booked with it for other dates, each with its event; its own
-        first.
-        """
+        """Return the occurrences of the registration's booking, with its own occurrence first."""
         occurrences = await self._payments.purchases.bookings.occurrences_of(registration)
         return sorted(occurrences, key=lambda occurrence: occurrence.registration.id != registration.id)
 

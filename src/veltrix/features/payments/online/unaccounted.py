@@ -29,7 +29,7 @@ from veltrix.ports.system import Entropy
 
 # Only the query for due records spans all organizers. With this time, it returns every scheduled record.
 _END_OF_TIME_MS: Final = 2**62
-_UNACCOUNTED_LISTED_MAX: Final = 100_000  # for operators, of all organizers
+_UNACCOUNTED_LISTED_MAX: Final = 100_000  # in the operators' list, which covers all organizers
 
 
 class UnaccountedKind(StrEnum):
@@ -175,7 +175,10 @@ class UnaccountedStore:
     async def add(
         self, organizer: str, name: str, value: Unaccounted, now_ms: int, event: str, *, is_due: bool = False
     ) -> None:
-        """Store an item under the id that is derived from `name`, unless it is known."""
+        """Store an item under an id derived from `name`, unless it exists.
+
+        A worker looks at the item at once if `is_due`, and otherwise after a day.
+        """
         record_id = derived_id(name)
         due_ms = now_ms if is_due else now_ms + limits.DAY_MS
         if await self.get(organizer, record_id) is None:
