@@ -114,7 +114,7 @@ class BankAccountData(PersonalDataStore):
                 # an account entered under another address may not be theirs
                 if same_email(entered.email, subject.email or "")
             ]
-            # The accounts from which a refund bounced.
+            # The accounts from which the bank returned a refund.
             returned = await self._accounts.returned_accounts(organizer, order)
             accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
         known_ibans = {account.iban for account in accounts}

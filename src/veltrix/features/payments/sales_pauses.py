@@ -42,12 +42,13 @@ class SalesPauses:
         events = [view.event async for view in find_events(self.queries, query)]
         for event in possible_events(events, event_id, payment.title):
             if event.status is EventStatus.OPEN:
-                # Record the pause both before and after closing the event, so that it cannot be lost.
+                # Record the pause before closing, so that a crash cannot lose it. Record it again afterwards,
+                # because the pause of an event that is still open may be pruned.
                 await self.restores.pause(event, Pause.SALES, restore)
                 cached_event = await self.event_cache.latest(event.id)
                 if not await self.commands.submit_named(cached_event, CloseEvent(), "pause", payment.id):
                     raise Problem("unavailable").retry_after(1)
-                await self.restores.pause(event, Pause.SALES, restore)  # an open event's pause may be pruned
+                await self.restores.pause(event, Pause.SALES, restore)
 
 
 def possible_events(events: Sequence[Event], event_id: str = "", title: str = "") -> list[Event]:

@@ -15,7 +15,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 
 _HOUR_MS: Final = 3_600_000
 _PERIODS_MAX: Final = 720
-_PLAN_ARRIVALS_READ: Final = 20_000
+_REGISTRATIONS_SCANNED_MAX: Final = 20_000  # the scan stops once it has this many registrations
 
 
 def situation_of(view: EventView, people: int) -> Situation:
@@ -56,15 +56,14 @@ def _draw_state(event: Event) -> DrawState:
 
 
 async def load_arrival_pattern(queries: Queries, event: str) -> Arrival | None:
-    """Return the arrival pattern in the busiest hour of an event's first registrations, or None if it has
-    none.
+    """Return the arrival pattern of the busiest hour among an event's first registrations, or None.
 
     Unsuccessful buyers are not recorded, and are assumed to follow the same pattern.
     """
     times_ms: list[int] = []
     async for page in registration_pages(queries, Filter(event)):
         times_ms += [registration.decided_ms for registration in page]
-        if len(times_ms) >= _PLAN_ARRIVALS_READ:
+        if len(times_ms) >= _REGISTRATIONS_SCANNED_MAX:
             break
     return arrival_pattern(times_ms)
 

@@ -41,7 +41,7 @@ class DrawState(StrEnum):
 
 
 class Tls(StrEnum):
-    """The key type of the proxy's certificate. `NONE`: no TLS, or on another machine."""
+    """The key type of the proxy's certificate. `NONE` means that this machine does not terminate TLS."""
 
     NONE = "none"
     ECDSA = "ecdsa"
@@ -91,7 +91,7 @@ class Situation:
     typing_s: float = 0.0
     """The time that a person needs to fill in the order form."""
     hold_s: float = 60.0 * limits.ONLINE_HOLD_MINUTES
-    """How long seats are reserved for an online payment."""
+    """How long tickets are held for an online payment."""
     draw: DrawState = DrawState.POSSIBLE
 
     def __post_init__(self) -> None:
@@ -259,6 +259,7 @@ class Recovery:
     process_s: float = 5.3
     node_s: float = 27.3
     is_process_rehearsed: bool = False
+    """Whether `process_s` was measured on this installation. `is_node_rehearsed` is the same for `node_s`."""
     is_node_rehearsed: bool = False
 
 

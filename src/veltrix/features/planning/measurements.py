@@ -23,7 +23,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 
 PLAN_MEASURING_MAX_S: Final = 300
-PLAN_MEASURING_EVERY_S: Final = 900  # how often organizers can have the machine measured, if it fails
+PLAN_MEASURING_EVERY_S: Final = 900  # the minimum time between two attempts that organizers start
 
 KIND: Final = "calibration-attempt"
 _NO_ORGANIZER: Final = ""

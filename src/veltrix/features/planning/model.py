@@ -10,9 +10,9 @@ a resource is exhausted, only requests that do not need it are served. Visits in
 visits, as in `foundation/commands/intake.py`.
 
 Each payment waits for several fsyncs of the measured disk, which also stands in for a cluster's database.
-Sending limits are unused at the start. The model omits the disk for orders, the proxy's work besides TLS,
-network delays, the mail server's speed, other sales, and a draw's run and result mails. A cluster's engines
-share its cores, as on deployed hosts.
+Mail quotas are assumed to be unused at the start. The model omits the disk for orders, the proxy's work
+besides TLS, network delays, the mail server's speed, other sales, and a draw's run and result mails. A
+cluster's engines (Kafka, PostgreSQL and etcd) share its cores, as on deployed hosts.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _ORDERS_PER_BATCH: Final = 50  # started together by one HTTP process: commands/
 _MAILS_SHARE: Final = 0.5  # the fraction of a tick that mails get while they compete with requests
 PROVIDER_LATENCY_S: Final = 0.3
 _PAYMENT_FSYNCS: Final = 10  # seven commits, each also waiting about half of an earlier commit
-# What a cluster costs beside the calibration on one machine, from `make rush`.
+# What a cluster costs compared with the calibration on one machine, as measured by `make rush`.
 _CLUSTER_HTTP_FACTOR: Final = 2.0  # its HTTP processes also talk to the engines
 _CLUSTER_CPU_FACTOR: Final = 2.9  # all services, engines and load balancers
 _CLUSTER_IDLE_CORES: Final = 0.45  # heartbeats and polls
@@ -100,13 +100,15 @@ class Outcome:
     waiting: list[float] = field(default_factory=list)
     """The number of people without an answer, at the start and after each step."""
     peak: float = 0.0
+    """The largest number of people without an answer at one time."""
     seated: float = 0.0
+    """The number of people who get tickets."""
     waitlisted: float = 0.0
     answered: float = 0.0
     late: float = 0.0
     """The number of people who wait longer than browsers keep retrying."""
     late_payments: float = 0.0
-    """The number of payments that wait longer than seats are reserved."""
+    """The number of payments that wait longer than their tickets are held."""
     late_mails: float = 0.0
     """The number of mails that wait longer than `_PLAN_MAIL_WAIT_S`."""
     sold_out_s: float | None = None
@@ -209,7 +211,7 @@ def _payments_per_s(setup: Setup, fsync_s: float) -> float:
 class _Queue:
     """A queue of groups, ordered by rank and then by arrival.
 
-    Each kind of request has its own lane, so a blocked kind does not delay the other kinds.
+    Each kind of request has its own deque (a lane), so a blocked kind does not delay the other kinds.
     """
 
     def __init__(self) -> None:
@@ -230,9 +232,9 @@ class _Queue:
 
     def remove(self, request: Request, people: float) -> None:
         """Take people from the first group with this request."""
-        place, group = self._lanes[request].popleft()
+        sort_key, group = self._lanes[request].popleft()
         if people < group.people:
-            self._lanes[request].appendleft((place, group._replace(people=group.people - people)))
+            self._lanes[request].appendleft((sort_key, group._replace(people=group.people - people)))
 
 
 class _Backlog:
@@ -258,14 +260,16 @@ class _Backlog:
         self._total += count
         self._first_s = min(self._first_s, start_s)
         # The last item ends after the work before it, but not before the mail quota (`_budget`) allows.
-        ahead = max(0, round(self._total) - 1)
-        allowed_s = self._first_s + self._allowed_ms(ahead) / 1000
+        items_ahead = max(0, round(self._total) - 1)
+        allowed_s = self._first_s + self._allowed_ms(items_ahead) / 1000
         self.done_s = max(max(self.done_s or 0.0, start_s) + count * self._seconds_per_item, now_s, allowed_s)
         self.longest_wait_s = max(self.longest_wait_s, self.done_s - group.due_s)
         if (deadline_s := now_s + self._patience_s) < allowed_s:
             # The quota is the cause: all items beyond those that it allows by the deadline are late.
-            in_time = bisect_right(range(ahead), 1000 * (deadline_s - self._first_s), key=self._allowed_ms)
-            self.late += min(count, self._total - in_time)
+            punctual_items = bisect_right(
+                range(items_ahead), 1000 * (deadline_s - self._first_s), key=self._allowed_ms
+            )
+            self.late += min(count, self._total - punctual_items)
         elif deadline_s < self.done_s:
             self.late += min(count, (self.done_s - deadline_s) / self._seconds_per_item)
 
@@ -445,8 +449,8 @@ class _Run:
             # All remaining requests tell the visitor that the event is sold out.
             self._people_in_form -= people if request is Request.REFUSED_ORDER else 0
             self._record_answer(group, now_s)
-            impatient = people if request is Request.SOLD_OUT_RELOAD else people * reloads
-            self._queue_request(Request.LAST_RELOAD, impatient, due_s)
+            reloading_people = people if request is Request.SOLD_OUT_RELOAD else people * reloads
+            self._queue_request(Request.LAST_RELOAD, reloading_people, due_s)
 
     def _leave_page(self, people: float, due_s: float, now_s: float) -> None:
         """Move people on to the form. A free event has its form on the first page."""

@@ -45,8 +45,8 @@ MAX_SLOWDOWN: Final = 1.4
 _EXTRAPOLATION_MARGIN: Final = 0.05
 """The additional relative error for a setup that differs from the measured one."""
 _MEMORY_ERROR: Final = 0.2
-_PLAN_DRAW_DEMAND: Final = 3  # people per seat from which a draw is suggested
-_PLAN_DRAW_SOLD_OUT_S: Final = 300  # a draw is suggested only if seats sell out this fast
+_PLAN_DRAW_DEMAND: Final = 3  # a draw is suggested only with at least this many people per seat
+_PLAN_DRAW_SOLD_OUT_S: Final = 300  # a draw is suggested only if the event sells out this fast
 _WIDE_RANGE_THRESHOLD: Final = MAX_SLOWDOWN - 1 + _EXTRAPOLATION_MARGIN
 """The relative deviation from the likely time beyond which a range is reported as wide."""
 # The least distance from the likely time to the upper end of its range.
@@ -297,7 +297,7 @@ def _suggest_changes(
 
 
 def _as_draw_entries(situation: Situation) -> Situation:
-    """Model a ticket lottery (draw) as a sale with only a waitlist.
+    """Model a draw as a sale with only a waitlist.
 
     An entry costs about as much as a waitlisted order: two commands, a mail, and no payment.
     """

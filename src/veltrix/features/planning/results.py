@@ -68,7 +68,7 @@ class WaitKind(StrEnum):
 class TroubleKind(StrEnum):
     MEMORY = "memory"
     PATIENCE = "patience"  # browsers stop trying after `limits.PLAN_PATIENCE_S`
-    PAYMENTS = "payments"  # reservations expire before the payment provider can serve their buyers
+    PAYMENTS = "payments"  # holds expire before the payment provider can serve their buyers
     MAILS = "mails"
 
 
@@ -172,7 +172,7 @@ class Prediction:
     is_extrapolated: bool
     """Whether the setup differs from the measured setup."""
     has_wide_range: bool
-    """Whether a time is less certain than the machine's speed, as happens near saturation."""
+    """Whether a time's range is wider than the speed's uncertainty explains, as happens near saturation."""
 
     @property
     def holds(self) -> bool:

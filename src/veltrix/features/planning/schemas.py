@@ -69,7 +69,7 @@ class PlanChange(msgspec.Struct):
     curve: PlanCurve
 
 
-# The outcome if the tickets were allocated by a draw (lottery) instead.
+# The outcome if the tickets were allocated by a draw instead.
 class PlanWithDraw(msgspec.Struct):
     verdict: Verdict
     longest_wait_s: float

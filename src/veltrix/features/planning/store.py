@@ -27,7 +27,7 @@ def decode_calibration(content: bytes) -> Calibration | None:
 
 
 async def load_calibration(documents: Documents) -> Calibration | None:
-    """Return the kept calibration, of whatever version and machine; None before the first `veltrix plan`."""
+    """Return the stored calibration, of any version and machine, or None if there is no readable one."""
     document = await documents.document(_NO_ORGANIZER, KIND, _ID)
     return None if document is None else decode_calibration(document.content)
 

@@ -170,6 +170,7 @@ class PrintDesigns:
         return await self._load(event.organizer, event.id)
 
     async def add(self, event: Event, design: PrintDesign) -> None:
+        """Store a design for an event, unless the event already has one."""
         now_ms = self._clock.now_ms()
         await self._records.add(self._records.new(event.organizer, event.id, design, now_ms, event=event.id))
 
@@ -178,8 +179,10 @@ class PrintDesigns:
         return None if record is None else record.value
 
     async def _save(self, request: HttpRequest, event: str, design: PrintDesign) -> PrintDesign:
+        """Validate and store an event's design, or the organizer's default if `event` is empty."""
         validate_design(design)
         if design.lists.more_questions is not UNSET:
+            # Partition 0 shows whether the deployment is upgraded far enough to read this field.
             await self._gateway.require_rules(0, Since.LIST_COLUMNS)
         organizer = request.organizer_key.organizer
         record_id = event or _DEFAULT_RECORD_ID

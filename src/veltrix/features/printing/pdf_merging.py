@@ -15,8 +15,8 @@ from typing import Final
 import msgspec
 
 _HEADER: Final = b"%PDF-1.7\n%\x80\x80\x80\x80\n"
-_CATALOG, _TREE, _FIRST = 1, 2, 3
-"""The numbers of the catalog, of the root of all pages, and of the first part's first object."""
+_CATALOG_OBJECT, _PAGE_TREE_OBJECT, _FIRST_PART_OBJECT = 1, 2, 3
+"""The object numbers of the catalog, of the merged page tree, and of the first part's first object."""
 _PAGE_TREE_START: Final = b"<</Type/Pages"
 _STARTXREF: Final = re.compile(rb"startxref\s+(\d+)\s+%%EOF\s*$")
 _XREF_TABLE: Final = re.compile(rb"xref\s+0 (\d+)\s+")
@@ -60,7 +60,7 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     assert count is not None and _PAGE_TREE_START in objects[tree_index], "the pages object is a page tree"
     shifted = list(_shift_object_numbers(objects, first - 1))
     shifted[tree_index] = shifted[tree_index].replace(
-        _PAGE_TREE_START, _PAGE_TREE_START + b"/Parent %d 0 R" % _TREE, 1
+        _PAGE_TREE_START, _PAGE_TREE_START + b"/Parent %d 0 R" % _PAGE_TREE_OBJECT, 1
     )
     return PdfPart([len(pdf_object) for pdf_object in shifted], tree_index + first, int(count[1])), b"".join(
         shifted
@@ -79,7 +79,7 @@ class PdfMerger:
     @property
     def next_object(self) -> int:
         """The number of the next part's first object."""
-        return _FIRST + len(self._offsets)
+        return _FIRST_PART_OBJECT + len(self._offsets)
 
     def add(self, part: PdfPart, content: bytes) -> bytes:
         """Add a renumbered part; returns the bytes to send."""
@@ -94,14 +94,18 @@ class PdfMerger:
     def end(self) -> bytes:
         """Return the last bytes to send: catalog, page tree, cross-reference table and trailer."""
         kids = b" ".join(b"%d 0 R" % number for number in self._page_trees)
-        catalog = b"%d 0 obj\n<</Type/Catalog/Pages %d 0 R>>\nendobj\n" % (_CATALOG, _TREE)
-        tree = b"%d 0 obj\n<</Type/Pages/Count %d/Kids[%b]>>\nendobj\n" % (_TREE, self.pages, kids)
+        catalog = b"%d 0 obj\n<</Type/Catalog/Pages %d 0 R>>\nendobj\n" % (_CATALOG_OBJECT, _PAGE_TREE_OBJECT)
+        tree = b"%d 0 obj\n<</Type/Pages/Count %d/Kids[%b]>>\nendobj\n" % (
+            _PAGE_TREE_OBJECT,
+            self.pages,
+            kids,
+        )
         offsets = [self._size, self._size + len(catalog), *self._offsets]
         table = b"xref\n0 %d\n0000000000 65535 f\r\n" % (len(offsets) + 1)
         table += b"".join(b"%010d 00000 n\r\n" % offset for offset in offsets)
         table_offset = self._size + len(catalog) + len(tree)
         trailer = b"trailer\n<</Size %d/Root %d 0 R>>\nstartxref\n%d\n%%%%EOF\n"
-        return catalog + tree + table + trailer % (len(offsets) + 1, _CATALOG, table_offset)
+        return catalog + tree + table + trailer % (len(offsets) + 1, _CATALOG_OBJECT, table_offset)
 
 
 def _shift_object_numbers(objects: list[bytes], shift: int) -> Iterator[bytes]:

@@ -82,7 +82,7 @@ class PrintPreviewOperations:
         return HttpResponse(200, await render_png(self._isolation, template, data, dpi), [], _PNG.encode())
 
     async def _badges(self, cached_event: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
-        """Return two badges, one with a long name; one if there is only one person."""
+        """Return template data for two badges, one with the longest name, or for one if all names match."""
         badges = design.badges
         sheet = find_label_sheet(badges.labels)
         assert sheet is not None, "the design was checked"

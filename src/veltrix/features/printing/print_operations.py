@@ -207,7 +207,7 @@ class PrintOperations:
     ) -> Sendable:
         """Render badges with the event's design and the query's overrides.
 
-        The first `skip` labels are left blank. If `ticket` is a ticket code, only that ticket's badge is
+        The first `skip` labels are left blank. If `ticket_code` is given, only that ticket's badge is
         rendered.
         """
         language = request.language
@@ -248,6 +248,7 @@ class PrintOperations:
             )
             return pdf_response(content, name)
         skip = data.get("skip", 0)
+        # The skipped labels take up room in the first part, which therefore has fewer people.
         ends = range(part_size - skip, len(people) + part_size, part_size)
         parts = (
             data | {"people": people[max(0, end - part_size) : end], "skip": 0 if number else skip}

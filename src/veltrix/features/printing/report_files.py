@@ -1,7 +1,7 @@
 """Serves an event's report as files: sales and form answer counts as a workbook, and answer counts as a PDF,
 for example for a caterer.
 
-In the counts, `places` is the number of people with a seat, and `returned` the number of cancelled tickets.
+In the counts, `places` is the number of people with a ticket, and `returned` the number of cancelled tickets.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ _PICTOGRAPH: Final = (
     "(?![★☆♩-♯✓✗])[\u231a\u231b\u2328\u23cf\u23e9-\u23fa\u24c2\u25fb-\u25fe\u2600-\u27bf\u2934\u2935"
     "\u2b05-\u2b07\u2b1b\u2b1c\u2b50\u2b55\u3030\u303d\u3297\u3299\U0001f000-\U0001faff]"
 )
-"""Emoji, without the common signs among them that the fonts of Typst have."""
+"""Matches an emoji, except for common symbols such as ★ and ✓, which Typst's fonts include."""
 _EMOJI: Final = re.compile(
     f'(?P<before>[" ]?)(?:{_PICTOGRAPH}[\ufe0e\ufe0f\u200d\U000e0020-\U000e007f]*+ ?)++'
 )

@@ -31,18 +31,21 @@ class AddressSearch:
     hashes: dict[str, str] = field(default_factory=dict)
     """The address's hash in each event that was searched."""
     matches: dict[str, list[Match]] = field(default_factory=dict)
-    """The registrations with the address, by event. An event that has only earlier requests has none."""
+    """The registrations with the address, by event id.
+
+    The list is empty for an event in which the address occurs only in earlier requests.
+    """
 
     async def search(self, hash_keys: Sequence[tuple[str, str]]) -> None:
         """Search the events of these (event id, id of its hash key) pairs."""
         keys = await self.vault.keys([key_id for _, key_id in hash_keys])
         forms = stored_email_forms(self.email)
-        people = list[tuple[str, str]]()
+        event_hashes = list[tuple[str, str]]()
         for event, key_id in hash_keys:
             if key_id in keys:  # nobody can be found in an event whose key is destroyed
                 self.hashes[event] = person_hash(keys[key_id], self.email)
-                people += [(event, person_hash(keys[key_id], form)) for form in forms]
-        mentions = await self.queries.mentions(people)
+                event_hashes += [(event, person_hash(keys[key_id], form)) for form in forms]
+        mentions = await self.queries.mentions(event_hashes)
         self.matches |= {mention.event: [] for mention in mentions if mention.is_certain}
         subjects = {(event, subject) for event, subject, _ in mentions if is_id(REGISTRATION, subject)}
         for batch in small_batches(sorted(subjects)):

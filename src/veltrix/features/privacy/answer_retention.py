@@ -4,9 +4,9 @@ Ada's dietary needs are encrypted together with her name, in a payload that has 
 an immutable log, so only destroying the key deletes them. A background job therefore:
 
 1. Stores her data again under a new key, without answers but with her consents, which are kept as proof. The
-command for replacing a payload is `RemoveAttendee`; despite its name, nobody is removed here.
+   command for replacing a payload is `RemoveAttendee`; despite its name, nobody is removed here.
 2. Assigns the old keys to a fictitious person, and erases that person. Because this is an ordinary erasure,
-audits accept the missing keys, and a key store restored from backup is cleaned again.
+   audits accept the missing keys, and a vault that is restored from a backup is cleaned again.
 
 The organizer's notes and tags become unreadable with the old keys, and bank details move to the new ones.
 Every process of the registration service polls for events that are due.
@@ -53,7 +53,7 @@ from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
 _ANSWER_RETENTION_POLL_S: Final = 3_600.0  # between scans for answers that are due for deletion
-_KEYS_DESTROYED_AT_ONCE: Final = 5_000
+_DESTROY_BATCH_SIZE: Final = 5_000
 
 KIND: Final = "answers"
 _log = get_logger("registration")
@@ -265,8 +265,8 @@ class AnswerRetention:
     async def _destroy_unused_keys(self, cached_event: CachedEvent, context: _Context) -> None:
         """Destroy all keys of the event that no registration uses any more.
 
-        The log is scanned only up to its present end, once all of that is processed. The key of a command
-        that is still waiting would look unused.
+        The log is scanned only up to its current end, and only after those commands are decided. Otherwise
+        the key of a waiting command would look unused.
         """
         _, end_offset = await self._ports.log.bounds(cached_event.partition)
         await self._commands.wait_until_decided(cached_event.partition, end_offset)
@@ -283,7 +283,7 @@ class AnswerRetention:
                 if payload.key_id not in used_key_ids
             }
             await context.throttle()  # let waiting requests run
-            if len(unused_keys) >= _KEYS_DESTROYED_AT_ONCE:
+            if len(unused_keys) >= _DESTROY_BATCH_SIZE:
                 await self._destroy(cached_event, unused_keys, context)
                 unused_keys = {}
         await self._destroy(cached_event, unused_keys, context)

@@ -21,7 +21,7 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
-WEBHOOK_REFUSAL_PERIOD_MS: Final = 900_000  # one warning for each organizer
+WEBHOOK_REFUSAL_PERIOD_MS: Final = 900_000  # at most one warning per organizer is logged in each period
 
 _KIND: Final = "refused_webhook"
 """An organizer has one empty document for each period with refusals, which limits writes and log lines."""
@@ -52,9 +52,10 @@ class WebhookMonitor:
         self._meters.provider_webhook("junk")
 
     async def forget_refusals(self, organizer: str) -> None:
+        """Delete the organizer's unexpired refusals, which are those of the current and previous period."""
         period = self._clock.now_ms() // WEBHOOK_REFUSAL_PERIOD_MS
-        for unexpired in (period - 1, period):
-            await self._documents.remove(organizer, _KIND, str(unexpired))
+        for unexpired_period in (period - 1, period):
+            await self._documents.remove(organizer, _KIND, str(unexpired_period))
 
     async def count_rejected(
         self,
