@@ -126,7 +126,7 @@ class AttendeePrintData:
 def _selected_rows(order_rows: list[ExportedTicket], selection: Mapping[str, str]) -> list[ExportedTicket]:
     """Return an order's active tickets that have the selected type, add-on and answer, with their add-ons.
 
-    If no single ticket has them all, the whole order_rows counts, as in the console's list of people.
+    If no single ticket has them all, the whole order counts, as in the console's list of people.
     """
     active = [row for row in order_rows if row.status == "active"]
     numbers = {row.number for row in active if row.addon_to is None}

@@ -134,9 +134,9 @@ class PersonalDataExportOperations:
         search = AddressSearch(self._queries, self._vault, email)
         async for hash_keys in self._hash_keys(organizer, query.get("event")):
             await search.search(hash_keys)
-        for event, found in sorted(search.matches.items()):
+        for event, event_matches in sorted(search.matches.items()):
             export, subject_data = await self._export_address(
-                await self._event_cache.find(event), email, found
+                await self._event_cache.find(event), email, event_matches
             )
             if export.registrations or export.decisions or export.tickets:
                 exports.append(export)
@@ -210,8 +210,8 @@ class PersonalDataExportOperations:
                 (person,) = await decrypt_payloads(self._vault, other.event, [buyer.payload])
                 if person is not None and same_email(person.email, email):
                     yield other, buyer.order, buyer.person
-            # Holder version 1 is the original buyer.
-            elif access.order == order_of_holder(other, 1):  # a transfer may keep no former holder
+            # A transfer may have recorded no former holder. Holder version 1 is the original buyer.
+            elif access.order == order_of_holder(other, 1):
                 hashes = (await self._event_cache.find(other.event)).hashes
                 yield other, access.order, hashes.person(canonical_email(email) or "")
 
@@ -262,7 +262,7 @@ class PersonalDataExportOperations:
         self, cached_event: CachedEvent, email: str, found: Iterable[Match]
     ) -> tuple[KeptEvent, list[SubjectEventData]]:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
-        matches = email_matcher(email)
+        is_persons_email = email_matcher(email)
         event_data = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
         export = await self._export_person(event_data, event_data.own_registrations, by_link=False)
         subject_events = [event_data]
@@ -273,7 +273,7 @@ class PersonalDataExportOperations:
         ):
             if registration.id in known_ids:
                 continue
-            if decrypted.person is not None and matches(decrypted.person.email):
+            if decrypted.person is not None and is_persons_email(decrypted.person.email):
                 # The person is the contact, but an older release hashed their address differently.
                 subject_events.append(
                     await find_event_data(self._queries, cached_event, registration.person, registration.id)

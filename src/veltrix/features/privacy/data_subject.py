@@ -68,13 +68,12 @@ class SubjectEventData:
         ]
 
     def holder_versions(self, registration: Registration) -> set[int]:
-        """Return the values of the counter `registration.holder` during which the person held the
-        registration.
+        """Return the values of the counter `registration.holder` while the person held the registration.
 
         The counter rises whenever the contact changes. If Ada registers (1) and transfers the ticket to Bob
-        (2), her result is {1}. If version 2 is in `registration.corrected`, it instead corrected a mistyped
-        address. Version 1 is then excluded, because the owner of that address only received somebody else's
-        mail.
+        (2), her result is {1}. If version 2 is in `registration.corrected`, that version instead corrected a
+        mistyped address. Version 1 is then excluded, because the owner of the mistyped address only received
+        somebody else's mail.
         """
         versions = {
             snapshot.holder for snapshot in self.registration_snapshots() if snapshot.id == registration.id
@@ -115,7 +114,7 @@ class DataSubject:
     earlier_emails: Sequence[str] = ()
     """Addresses that were later corrected to `email`. Only erasures use them."""
     hashes: Mapping[str, str] = field(default_factory=dict)
-    """The person's hash in each event that an export by address covers, also where they have no data."""
+    """For an export by address, the person's hash by event id, including events without their data."""
 
     @property
     def emails(self) -> list[str]:

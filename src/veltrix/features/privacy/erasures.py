@@ -297,10 +297,7 @@ class ErasureOperations:
     async def subjects_of(
         self, cached_event: CachedEvent, erasure: Envelope, addresses: Iterable[str]
     ) -> dict[str, DataSubject]:
-        """Return the data subject for each of `addresses` whose hash the erasure names.
-
-        Used after a restore.
-        """
+        """Return the data subject for each of `addresses` whose hash the erasure names, after a restore."""
         unrestricted_key = ApiKey(
             id="", organizer=cached_event.event.organizer, scopes=frozenset(), secret_hash="", created_ms=0
         )

@@ -1,8 +1,8 @@
 """Withdraws the consent to news in the registrations of people who have unsubscribed from messages.
 
-An unsubscription has only a hash of the address, by which no registration can be found. A review therefore
-reads the registrations of the events that ask for the consent, and covers all of an organizer's
-unsubscriptions at once.
+An unsubscription stores only an organizer-wide hash of the address, by which no registration can be found. A
+background "review" therefore reads all registrations of the events that ask for this consent, and compares
+them with all of the organizer's unsubscriptions at once.
 """
 
 from __future__ import annotations
@@ -40,19 +40,21 @@ from veltrix.ports.notification.settings import Reason
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
 
-CONSENT_REVIEW_PAUSE_MS: Final = 120_000  # so that one review covers the many unsubscriptions after a mailing
+CONSENT_REVIEW_PAUSE_MS: Final = 120_000
+"""The pause between two reviews, so that one review covers the many unsubscriptions after a mailing."""
 
 
 class ConsentReview(msgspec.Struct):
     """The progress of an organizer's review."""
 
     last_event: str = ""
-    """The last event that is complete."""
+    """The id of the last event that was reviewed completely."""
     last_arrival: int = -1
-    """The last reviewed registration of the following event."""
+    """The arrival number of the last reviewed registration in the event after `last_event`."""
     is_requested: bool = True
     """Whether somebody has unsubscribed since the review began."""
     pause_until_ms: int = 0
+    """The earliest time at which the next review may begin."""
 
 
 class NewsConsents:
@@ -76,8 +78,11 @@ class NewsConsents:
         self._work = DueWork(WorkKind.CONSENT, self._reviews, self._step, retries, concurrency=1)
 
     async def run(self) -> None:
-        """Work until cancelled. An organizer's first review covers unsubscriptions in earlier releases."""
-        with suppress(PortError):  # the next start or unsubscription makes up for it
+        """Run reviews until cancelled.
+
+        Organizers who never had a review get one now, to cover unsubscriptions from earlier releases.
+        """
+        with suppress(PortError):  # the next restart or unsubscription requests the review again
             for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
                 if await self._reviews.get(organizer, organizer) is None:
                     await self.request_review(organizer)
@@ -92,18 +97,19 @@ class NewsConsents:
         self._work.wake()
 
     async def _step(self, record: Record[ConsentReview]) -> None:
-        """Review one page of registrations. A concurrent request makes the step repeat."""
+        """Review one page of registrations. If a review is requested meanwhile, the step is repeated."""
         review, queries, now_ms = record.value, self._ports.queries, self._ports.clock.now_ms()
         if now_ms < review.pause_until_ms:
             await self._reviews.change(record, review, due_ms=review.pause_until_ms)
             return
         if not review.last_event and review.last_arrival < 0:
+            # A new review begins, which covers all requests so far.
             review = ConsentReview(is_requested=False)
         query = EventQuery(record.id, order=EventOrder.LATEST_START, having=EventTrait.PERMISSION_QUESTION)
         views = await queries.events(query, review.last_event, limit=1)
         if not views:
-            following = ConsentReview(pause_until_ms=now_ms + CONSENT_REVIEW_PAUSE_MS)
-            await self._reviews.change(record, following, due_ms=now_ms if review.is_requested else 0)
+            next_review = ConsentReview(pause_until_ms=now_ms + CONSENT_REVIEW_PAUSE_MS)
+            await self._reviews.change(record, next_review, due_ms=now_ms if review.is_requested else 0)
             return
         event = views[0].event
         if asks_for_news(event) and (
@@ -126,15 +132,15 @@ class NewsConsents:
             [(organizer, address) for _, _, addresses in consenting for address in addresses]
         )
         for order, contact, addresses in consenting:
-            listed = [address for address in addresses if (organizer, address) in suppressed]
-            for suppression in await suppressions_of(self._notification, organizer, listed):
+            suppressed_addresses = [address for address in addresses if (organizer, address) in suppressed]
+            for suppression in await suppressions_of(self._notification, organizer, suppressed_addresses):
                 is_withdrawal = (suppression.category, suppression.reason) == (MESSAGES, Reason.UNSUBSCRIBE)
                 if is_withdrawal and suppression.created_ms >= _consented_ms(order, contact):
                     withdraw_consent(contact, NEWS_QUESTION, format_timestamp(suppression.created_ms))
                     await self.save_withdrawal(order, contact)
 
     async def save_withdrawal(self, order: Registration, person: Person, ticket: int | None = None) -> None:
-        """Store the data of the contact, or of a ticket's own holder, after a consent was withdrawn."""
+        """Store `person` after a consent was withdrawn: as the contact, or as the holder of `ticket`."""
         cached_event = await self._event_cache.latest(order.event)
         replaced, owner = payload_of(order, ticket)
         payload = await encrypt_replacement(self._submitter, cached_event, order.id, person, replaced)
@@ -148,5 +154,6 @@ class NewsConsents:
 
 
 def _consented_ms(order: Registration, contact: Person) -> int:
+    """Return when the contact consented to news; the order's time if the consent has no time of its own."""
     time = next((consent.time for consent in contact.consents if consent.key == NEWS_QUESTION), None)
     return parse_instant(time or "") or order.decided_ms

@@ -1,8 +1,8 @@
 """Finds every version of the encrypted personal data of some events, so that its keys can be destroyed.
 
-The command log has all versions, and the ledger database knows where an event's commands are. Where a log was
-lost, the only remaining copies are in the facts. Invoices are left out, because the law requires them to be
-kept.
+The command log has all versions, and the ledger knows the offsets of an event's commands. If a part of the
+log was lost, the only remaining copies are in the facts. Invoices are left out, because the law requires them
+to be kept.
 """
 
 from __future__ import annotations
@@ -38,12 +38,13 @@ class StoredPayload(NamedTuple):
 async def stored_payloads(
     ports: Ports, partition: int, events: Collection[str], offset: int, end: int
 ) -> AsyncIterator[list[StoredPayload]]:
-    """The payloads between two offsets, in small batches. Raises `Problem` if some cannot be read now."""
+    """Yield the payloads between two log offsets in batches. Raises `Problem` if some cannot be read now."""
     log_start, _ = await ports.log.bounds(partition)
     if offset < log_start and await ports.queries.log_ranges(partition, list(events), offset, log_start):
         async for payloads in _payloads_in_facts(ports, partition, events, log_start):
             yield payloads
-    # A decision names no event ("") if its process could not read the command, which this process may.
+    # A command that processing could not decode is stored under the empty event id. This process may be able
+    # to decode it, so those offsets are read too.
     for offsets in await ports.queries.log_ranges(partition, [*events, ""], max(offset, log_start), end):
         async for payloads in _payloads_in_log(ports, partition, events, offsets.start, offsets.stop):
             yield payloads

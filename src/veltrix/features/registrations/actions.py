@@ -315,7 +315,7 @@ class RegistrationOperations:
             raise Problem("wrong_mail_code")
         registration = access.registration
         mailbox = await self._submitter.origins.mailbox(access.cached_event, registration)
-        # The code confirms an entry in a ticket lottery, or seats that are held until the address is proven.
+        # The code confirms an entry in a draw, or tickets that are held until the address is verified.
         if registration.entry is UNSET or is_provisional(registration):
             return ConfirmHold(registration.id, mailbox=mailbox)
         return VerifyEntry(registration.id, registration.person, mailbox)
@@ -751,8 +751,10 @@ class RegistrationOperations:
         command: Command,
         body: object,
     ) -> JsonResponse[Changed]:
-        """Submit the command and respond with its decision. If-Match is compared with the version that was
-        read."""
+        """Submit the command and respond with its decision.
+
+        An If-Match header is compared with the version of `access.registration`.
+        """
         registration = access.registration
         content = fingerprint_content((identity.route, registration.id), body)
         envelope = self._submitter.envelope(identity, access.cached_event, command, content)

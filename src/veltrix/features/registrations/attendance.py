@@ -20,7 +20,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
 
-_LISTED: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
+_LISTED_STATUSES: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
 
 
 class AttendanceOperations:
@@ -45,7 +45,7 @@ class AttendanceOperations:
         # The cursor is the arrival (sequence) number of the last listed registration; -1 precedes all.
         after = parse_cursor(query, "attendance", event.id, int)
         registrations = await self._queries.registrations(
-            Filter(event.id, _LISTED), -1 if after is None else after, limit + 1
+            Filter(event.id, _LISTED_STATUSES), -1 if after is None else after, limit + 1
         )
         page = registrations[:limit]
         rows = []

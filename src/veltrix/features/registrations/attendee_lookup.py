@@ -72,14 +72,14 @@ async def matches_among(
     vault: Vault, registrations: Sequence[Registration], matches: EmailMatcher
 ) -> list[Match]:
     """Decrypt the registrations, and return those in which a person is contact or attendee."""
-    found = []
+    found_matches = []
     for registration, decrypted in zip(
         registrations, await decrypt_registrations(vault, registrations), strict=True
     ):
         ticket_numbers = ticket_numbers_of_person(registration, decrypted, matches)
         if ticket_numbers or (decrypted.person is not None and matches(decrypted.person.email)):
-            found.append(Match(registration, decrypted, ticket_numbers))
-    return found
+            found_matches.append(Match(registration, decrypted, ticket_numbers))
+    return found_matches
 
 
 async def find_registrations(

@@ -190,9 +190,7 @@ class BookingLookup:
         return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.planned_start_ms())
 
     async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
-        """Return the occurrences charged to the order with the id `order`, by default the current
-        holder's.
-        """
+        """Return the occurrences charged to the order with the id `order`; by default the holder's order."""
         order = order or order_of(registration)
         related = await self._related_registrations(registration)
         buyer_registration = next(

@@ -11,7 +11,7 @@ from veltrix.ports.notification.settings import Reason
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 
-_RETURNED_MAILS_READ: Final = 500
+_BOUNCED_MAILS_MAX: Final = 500  # the most mails that each of the two searches reads
 
 _UNDELIVERABLE: Final = frozenset({NoticeStatus.REFUSED, NoticeStatus.DEAD})
 
@@ -25,11 +25,11 @@ class BouncedMail:
         """Return the ids of active registrations in which mail to the contact or a ticket holder bounced.
 
         Recipients are compared by address hash, so a corrected address no longer matches. Unverified entries
-        in a ticket draw are included until the draw starts, because correcting the address still lets them
-        take part.
+        in a draw are included until the draw starts, because correcting the address still lets them take
+        part.
         """
         query = NoticeFilter(event=event, statuses=_UNDELIVERABLE)
-        failed = await self._ports.deliveries.search(query, None, _RETURNED_MAILS_READ)
+        failed = await self._ports.deliveries.search(query, None, _BOUNCED_MAILS_MAX)
         failed += await self._late_bounces(event)
         recipients: dict[str, set[str]] = {}
         for delivery in failed:
@@ -58,7 +58,7 @@ class BouncedMail:
         view = await self._queries.event(event)
         cursor = None
         notice_ids: list[str] = []
-        while view is not None and len(notice_ids) < _RETURNED_MAILS_READ:
+        while view is not None and len(notice_ids) < _BOUNCED_MAILS_MAX:
             page = await self._ports.notification_settings.suppressions(
                 view.event.organizer, cursor, limits.PAGE_MAX_ROWS
             )
@@ -69,7 +69,7 @@ class BouncedMail:
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
             cursor = page[-1].address, page[-1].category
-        ids = tuple(filter(None, notice_ids))[:_RETURNED_MAILS_READ]
+        ids = tuple(filter(None, notice_ids))[:_BOUNCED_MAILS_MAX]
         return (
             await self._ports.deliveries.search(NoticeFilter(event=event, ids=ids), None, len(ids))
             if ids

@@ -1,8 +1,8 @@
 """Records when a person granted or withdrew a permission, such as for photos.
 
 A permission is the answer to a form question of the kind `PERMISSION`. It is also stored as a `Consent` under
-the question's key; for a per-ticket question, followed by the ticket's position in the registration:
-`photos.2`.
+the question's key. For a per-ticket question, the key also has the ticket's position in the registration, as
+in `photos.2`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def record_permissions(person: Person, form: Form, form_version: int, time: str 
 
 
 def given_consents(person: Person, form: Form) -> set[str]:
-    """Return the keys of the consents and permissions that hold."""
+    """Return the keys of the consents and permissions that were given and are not withdrawn."""
     permitted = {key for key, allowed in _permission_answers(person, form) if allowed}
     return permitted | {consent.key for consent in person.consents if consent.withdrawn is None}
 
@@ -44,8 +44,9 @@ def withdraw_consent(person: Person, key: str, time: str) -> None:
         for consent in person.consents
     ]
     question, _, position = key.partition(".")
-    for place, answers in enumerate((person.answers, *person.ticket_answers)):
-        if answers and answers.get(question) is True and str(place) == (position or "0"):
+    # Position 0 is the registration's own answers, and the tickets' answers follow from 1.
+    for answers_position, answers in enumerate((person.answers, *person.ticket_answers)):
+        if answers and answers.get(question) is True and str(answers_position) == (position or "0"):
             answers[question] = False
 
 

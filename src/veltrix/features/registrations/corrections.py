@@ -302,7 +302,7 @@ class CorrectionOperations:
         occurrence = BookedOccurrence(access.registration, access.cached_event.event)
         in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
         person.listed = occurrence.is_event_cancelled  # mail the new link without a confirmation
-        # An entry in a ticket draw also stores a keyed hash of the normalized address.
+        # An entry in a draw also stores a keyed hash of the normalized address.
         mailbox = access.cached_event.hashes.origin(mailbox_of(person.email))
         return Transfer(
             access.registration.id,
@@ -499,7 +499,8 @@ class CorrectionOperations:
         new_person.metadata, new_person.metadata_authors = old_person.metadata, old_person.metadata_authors
         author = Actor.ORGANIZER if access.link is None else Actor.REGISTRANT
         metadata_faults = write_metadata(new_person, body.metadata, author)
-        # The decider refuses a buyer's every change to an inactive registration, and that reason comes first.
+        # The decider refuses every change by a buyer to an inactive registration. That refusal should be
+        # reported instead of these faults.
         if BookedOccurrence(registration, access.cached_event.event).is_active:
             faults += metadata_faults
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
@@ -553,7 +554,10 @@ class CorrectionOperations:
 
 
 def _own_details(person: Person) -> tuple[object, ...]:
-    """Return the editable data of whose changes the person is told. Empty and missing entries are equal."""
+    """Return the editable data about whose changes the person is notified, in a comparable form.
+
+    Empty and missing entries compare as equal.
+    """
     by_ticket = [
         {index: entry for index, entry in enumerate(entries) if entry}
         for entries in (person.attendees, person.ticket_answers)

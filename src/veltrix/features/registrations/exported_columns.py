@@ -31,9 +31,9 @@ class ExportColumn(NamedTuple):
     name: str
     kind: ColumnType = ColumnType.TEXT
     cell: Callable[[Any], Any] | None = None
-    """Takes the cell from a `RegistrationOut` or an `ExportedTicket`, by default its field `name`."""
+    """Extracts the cell from a `RegistrationOut` or an `ExportedTicket`. None reads the attribute `name`."""
     workbook_name: str = ""
-    """The name of a column of minor units in workbooks, which show amounts instead."""
+    """The column's name in workbooks, if that differs because they show amounts instead of minor units."""
 
     def cell_getter(self) -> Callable[[Any], Any]:
         return self.cell or attrgetter(self.name)

@@ -56,7 +56,7 @@ _FORMATS: Final = ("ndjson", "csv", "excel", "xlsx", "readable")
 _WORKBOOK_FORMATS: Final = ("xlsx", "readable")
 _ROW_UNITS: Final = ("registration", "seat")
 _SEARCH_PARAMS: Final = [param for param in SEARCH_PARAMS if param.name != "metadata"]
-"""In a download, `metadata` selects columns."""
+"""The search parameters without `metadata`, which in an export selects columns instead."""
 _encoder = msgspec.json.Encoder()
 
 
@@ -148,7 +148,7 @@ class RegistrationExports:
         )
 
     async def _selected_pages(self, event: Event, query: Query) -> Callable[[], RegistrationBatches]:
-        """Return a function that reads the selection. Only a search needs the index."""
+        """Return a function that reads the selected registrations. Only a search uses the search index."""
         all_pages = partial(self.pages, parse_filter(event, query))
         if not any(param.name in query for param in _SEARCH_PARAMS):
             return all_pages
@@ -292,7 +292,7 @@ def _keyed_column(field: str, key: str, kind: ColumnType = ColumnType.TEXT) -> E
 
 
 def _place_column(column: ExportColumn) -> ExportColumn:
-    """Extend a column of tickets to registrations, whose cell lists all their active tickets."""
+    """Make a per-ticket column work in a registration's row too, where it lists all active tickets."""
     get_ticket_cell = column.cell_getter()
 
     def cell(row: RegistrationOut | ExportedTicket) -> Any:

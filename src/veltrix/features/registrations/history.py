@@ -249,7 +249,8 @@ class HistoryOperations:
         ]
         timeline.sort(key=lambda timed: timed[0], reverse=True)
         history = History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
-        # No payment names the payer of a ticket that was paid elsewhere.
+        # If a ticket was paid outside Veltrix, no payment names its buyer. So follow the transfers back to
+        # the registration with which the ticket was bought.
         if any(item.arranged for item in registration.places(with_ended=True)):
             for _ in range(limits.PASSED_ON_FOLLOWED):
                 if (giver := await self._find_giver(registration)) is None:
@@ -424,7 +425,8 @@ def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Eve
     that is not needed."""
     notice = delivery.notice
     takes_place = event.status is not EventStatus.CANCELLED
-    # A notice expires without a check of whether it is needed. That matters only if the order expired too.
+    # A pending or expired notice has not been checked for whether it is still needed. An expired notice is
+    # worth showing only if the order expired too.
     is_unchecked = delivery.status is NoticeStatus.PENDING or (
         delivery.status is NoticeStatus.EXPIRED and registration.status is not RegistrationStatus.EXPIRED
     )

@@ -16,15 +16,16 @@ from veltrix.foundation.web.problems import FieldFault
 def write_metadata(person: Person, changes: Mapping[str, str | None], author: Actor) -> list[FieldFault]:
     """Apply a merge patch to the metadata. Return a fault for each key that the author may not change.
 
-    A buyer cannot change the organizer's keys. Of the keys without an author, those that imports write count
-    as the organizer's.
+    A buyer cannot change the organizer's keys. A key without a recorded author counts as the organizer's if
+    it is one that imports write.
     """
     values, authors = dict(person.metadata), dict(person.metadata_authors)
     by_organizer = author is Actor.ORGANIZER
     faults = []
     for key, value in changes.items():
         is_import_key = key in values and key in (AMOUNT_KEY, ORDER_KEY)
-        # The organizer takes over a key by repeating its value, but does not thereby confirm a payment.
+        # An unchanged value is skipped, unless the organizer repeats it and so becomes the key's author.
+        # That does not apply to import keys, whose authorship would confirm a payment.
         if value == values.get(key) and (value is None or is_import_key or not by_organizer):
             continue
         is_protected = authors[key] is Actor.ORGANIZER if key in authors else is_import_key
@@ -56,6 +57,9 @@ def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
 
 
 def exported_metadata(registration: RegistrationOut) -> dict[str, str]:
-    """Omit a buyer's claim to have paid elsewhere, which an import would take for the organizer's word."""
+    """Return the metadata for an export, without a buyer's own claim to have paid elsewhere.
+
+    An import of the file would otherwise treat that claim as the organizer's.
+    """
     untrusted = {AMOUNT_KEY, ORDER_KEY} - organizers_metadata(registration).keys()
     return {key: value for key, value in (registration.metadata or {}).items() if key not in untrusted}

@@ -1,4 +1,8 @@
-"""Selects people from the order rows and their search texts, and for other filters from the search index."""
+"""Answers queries for an event's people from the cheapest source that can.
+
+Filters by status and payment use the order rows, and text and tags use `TextSearch`. All other filters need
+the in-memory search index, which decrypts the whole event.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
 _SEARCH_EVENT_S: Final = 5.0  # the time budget for decrypting one event's search texts
-_SUMMARY_TAGS_WAIT_S: Final = 0.1  # in a larger event
+_SUMMARY_TAGS_WAIT_S: Final = 0.1  # how long a summary waits for the tag counts of a large event
 
 
 class People:
@@ -93,12 +97,13 @@ class People:
             counting = self.texts.tag_counts(event.organizer, event.id)
             task = self._tag_counts[event.id] = asyncio.create_task(counting, name="people/tags")
             task.add_done_callback(lambda _: self._tag_counts.pop(event.id))
-            task.add_done_callback(lambda done: done.cancelled() or done.exception())  # nobody may be waiting
+            # Retrieve any exception, because the task may end after its callers have stopped waiting.
+            task.add_done_callback(lambda done: done.cancelled() or done.exception())
         await asyncio.wait([task], timeout=_SUMMARY_TAGS_WAIT_S)
         return task.result() if task.done() else None
 
     async def suspicious(self, event: Event, orders: EventOrders) -> Totals:
-        """Return the suspicious groups. Only an event with many unpaid orders needs the search index."""
+        """Return the suspicious groups of unpaid orders. Only many candidates need the search index."""
         if event.spec.payment is None or orders.count(Label.RELEASABLE) < limits.SUSPICIOUS_ORDERS:
             return Totals()
         labels = Label.RELEASABLE | Label.VERIFIED_MAILBOX
@@ -135,6 +140,7 @@ class People:
 
 
 def _among(query: PeopleQuery, ids: frozenset[str]) -> PeopleQuery:
+    """Restrict a query to the registrations with these ids."""
     return replace(query, registrations=ids if query.registrations is None else ids & query.registrations)
 
 

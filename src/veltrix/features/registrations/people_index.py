@@ -49,9 +49,10 @@ from veltrix.ports.vault import Vault
 
 _BATCH_SIZE: Final = 100
 _FACTS_PER_PAGE: Final = 1_000
-SEARCH_EVENT_ROWS: Final = 10  # what an event's settings count as
+SEARCH_EVENT_ROWS: Final = 10  # an event's settings count as this many rows towards the cache's size
 _SEARCH_LOADS_AT_ONCE: Final = 8
-SEARCH_REPLAYED_FACTS_MAX: Final = 10_000  # beyond these and its own rows, an index is loaded again
+SEARCH_REPLAYED_FACTS_MAX: Final = 10_000
+"""An index that is behind by more facts than this, plus its number of rows, is dropped and loaded again."""
 
 
 @dataclass(slots=True)
@@ -88,7 +89,7 @@ class _EventIndex:
 
     @property
     def rows(self) -> int:
-        """The size in memory. An event's settings count as some rows."""
+        """The index's size in memory, measured in rows."""
         return SEARCH_EVENT_ROWS + len(self.entries)
 
 
@@ -96,7 +97,7 @@ class PeopleIndex:
     """Implements `PeopleSearch` with an LRU cache of event indexes, which is bounded by rows.
 
     While an event is still loading, results cover the registrations loaded so far and have `complete` false.
-    The caller replaces a query's `text`, `tags` and `mail_returned` with `registrations`.
+    A query's `text`, `tags` and `mail_returned` are ignored: the caller resolves them to `registrations`.
     """
 
     def __init__(self, queries: Queries, vault: Vault) -> None:
@@ -168,7 +169,7 @@ class PeopleIndex:
         index.is_loaded = True
 
     def _evict(self) -> None:
-        """Drop the least recently used indexes beyond the limit, except the last one and those that load."""
+        """Drop the least recently used indexes beyond the limit, but not the newest or any still loading."""
         excess_rows = sum(index.rows for index in self._events.values()) - limits.SEARCH_CACHED_ROWS_MAX
         for event in list(self._events)[:-1]:
             if excess_rows <= 0:
@@ -285,7 +286,7 @@ class PeopleIndex:
                     entry.labels = int(order_row(index.event, registration).labels)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
-        """Return whether the registration was cancelled before it got a seat."""
+        """Return whether the registration was cancelled before it got a ticket."""
         # A `hold_number` above 0 shows that seats were once reserved for the registration.
         if registration.status is not RegistrationStatus.CANCELLED or registration.hold_number:
             return False
@@ -337,7 +338,7 @@ def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
         row_filter = replace(row_filter, payments=None)
     if row_filter != Filter(row_filter.event):  # it has conditions besides the event
         entries = [entry for entry in entries if row_filter.matches(entry.registration)]
-    if index.event is not None and index.event.spec.draw is not None:  # a lottery reorders registrations
+    if index.event is not None and index.event.spec.draw is not None:  # a draw reorders registrations
         sort_attribute = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
         entries.sort(key=attrgetter(sort_attribute), reverse=True)
     page = entries[query.offset :][: query.limit]

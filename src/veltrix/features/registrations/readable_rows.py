@@ -2,7 +2,7 @@
 
 A row shows either a registration ("Ada, 2 x Regular, Confirmed") or one ticket with its add-ons. Each column
 is paired with a function that takes its cell from a `_Row`. The inputs are API objects, in which a ticket is
-called a `ExportedTicket` or `TicketOut`.
+an `ExportedTicket` or a `TicketOut`.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class _Row(NamedTuple):
 
     @property
     def priced_units(self) -> list[ExportedTicket]:
-        """The tickets without the further members of group tickets."""
+        """The tickets, with each group ticket represented by its first member only."""
         members = {item.number for item in self.registration.items if item.part_of}
         return [ticket for ticket in self.tickets if ticket.number not in members]
 

@@ -304,12 +304,12 @@ class RegisterHandler:
         )
 
     async def queue_page_request(self, event_id: str) -> None:
-        """Wait in both queues for orders, with a request that was admitted as a page's.
+        """Wait in the intake queues for orders, for a request that was admitted as an ordinary page request.
 
-        Only its body tells whether a form places an order or asks to be shown again.
+        A form is admitted that way because only its body tells whether it places an order.
         """
         intake = self._submitter.gateway.intake
-        intake.other_requests -= 1  # orders would otherwise make room for it while it waits
+        intake.other_requests -= 1  # otherwise orders would give way to this request while it waits
         try:
             await intake.wait_to_be_read(Stage.ORDER, REGISTER_ROUTE, event_id)
             await intake.wait_for_turn(event_id)
@@ -542,9 +542,8 @@ class RegisterHandler:
         """Move the data of guests (attendees with their own e-mail address) out of `person`, and encrypt each
         guest's data under its own key.
 
-        `contact_email` is the contact's canonical address.
-        Returns one item per ticket; None if there are no guests or the partition's rules version does not
-        support them.
+        `contact_email` is the contact's canonical address. Returns one item per ticket, or None if there are
+        no guests or the partition's rules version does not support them.
         """
         event_id = cached_event.event.id
         if not any(ticket.attendee is not None and ticket.attendee.email for ticket in body.tickets):

@@ -42,7 +42,7 @@ from veltrix.ports.people_search import AmountsByRates, Answered, Counts, Report
 
 _QUARTER_HOUR_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
-_ANSWERS_LISTED_MAX: Final = 500  # different answers to a question in a report, the most frequent ones
+_ANSWERS_LISTED_MAX: Final = 500  # a report lists only this many of a question's most frequent answers
 _ANSWER_LISTED_MAX_CHARS: Final = 300
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer

@@ -42,7 +42,7 @@ _RETRY_S = 1.0
 
 
 class SeatUpdates:
-    """One event's free seats, read and encoded once for all visitors, or in `full` for organizers."""
+    """One event's free seats, read and encoded once for all clients. `full` selects the organizers' view."""
 
     def __init__(
         self, queries: Queries, clock: Clock, settings: LiveSettings, event: str, *, full: bool
@@ -117,8 +117,7 @@ class SeatUpdates:
 
 
 def _checksum_of(sse_id: str) -> str:
-    """Return the part of a server-sent event's id that changes with the numbers; unrelated commands change
-    only the offset."""
+    """Return the checksum of the counts in a message id. The id's offset also changes with other commands."""
     return sse_id.rpartition("-")[2]
 
 
@@ -139,6 +138,7 @@ class SeatStreams:
         self._cache_updates = cache_updates
         self._hub = hub
         self._updates_by_event: dict[str, dict[bool, SeatUpdates]] = {}
+        """By event id, and then by whether the clients are organizers."""
 
     @Operation(
         "GET",

@@ -59,7 +59,7 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
-_STREAM_FACTS_KEPT: Final = 512  # the latest facts that a stream keeps in memory
+_CACHED_FACTS_MAX: Final = 512  # the number of an event's latest facts that are kept in memory
 _encoder = msgspec.json.Encoder()
 
 _PAGE_SIZE: Final = 500
@@ -126,7 +126,7 @@ class EventFactCache(RecentFactsCache):
             return
         self._facts.append((numbered.seq, self.encode(numbered)))
         self.last = max(self.last, numbered.seq)
-        if len(self._facts) > _STREAM_FACTS_KEPT:
+        if len(self._facts) > _CACHED_FACTS_MAX:
             self.floor = self._facts.popleft()[0]
 
     def reset(self) -> None:
@@ -229,8 +229,11 @@ class EventFactSource:
 
 
 class RegistrationSource:
-    """Sends a registration and its notices to one client. `holder` is set for requests by link: only notices
-    to that person are sent."""
+    """Sends a registration and its notices to one client.
+
+    For a request by link, `holder` is the keyed hash of the holder's address, and only notices to that person
+    are sent. For an organizer it is None.
+    """
 
     __slots__ = (
         "_changes",

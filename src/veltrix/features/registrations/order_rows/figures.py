@@ -1,6 +1,7 @@
 """Computes a registration's order row: its labels, its payments, and what it adds to its event's totals.
 
-A figure is named `counter/key`. Amounts are in minor units, and hours are numbered from the Unix epoch.
+A figure is a number named `counter/key`, such as `money/paid`. Amounts are in minor units, and hours are
+numbered from the Unix epoch. The counters are:
 
 - `labels`, `registrations`, `payments`: registrations by label, by status and by payment state.
 - `taken`, `waiting`, `checked_in`: tickets by ticket type.
@@ -9,7 +10,7 @@ A figure is named `counter/key`. Amounts are in minor units, and hours are numbe
 - `hours`, `ticket_hours`: registrations and their current tickets, by the hour of registration.
 - `money`: amounts, such as `paid`, `due`, `refund` and `returned`.
 - `received`: amounts received, by payment source.
-- `transfer_hours`: reservations that await a bank transfer, by the hour of their deadline.
+- `transfer_hours`: holds that await a bank transfer, by the hour of their deadline.
 - `practice`: the `tickets` and `paid` amount of test mode orders, which the other counters include.
 
 Rows are stored, so a change of their meaning needs a migration that empties their tables.
@@ -53,6 +54,7 @@ _Figures = defaultdict[str, int]
 
 
 def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRow:
+    """Compute the registration's row. `seq` is the number of the fact that has this state."""
     status = registration.status
     if status is RegistrationStatus.DELETED:
         return OrderRow(registration.id, seq, registration.arrival, Label(0), person="", figures={})
@@ -87,9 +89,10 @@ def label_figures(labels: Label) -> dict[str, int]:
 
 
 def rows_outdated_by(before: Event, after: Event) -> Label:
-    """Return the rows that may differ after a change of their event.
+    """Return the label of the rows that must be computed again after their event changed.
 
-    Old rules did not store the refunds that they promised, so those follow any change of the terms.
+    If the change affects the validity of tickets, these are all rows. Otherwise they are those with a refund
+    owed: old rules did not store the refunds that they promised, so these follow any change of the terms.
     """
     return Label.REFUND_OWED if _validity(before) == _validity(after) else Label.ORDER
 
@@ -121,7 +124,7 @@ def _labels(event: Event, registration: Registration) -> Label:
 
 
 def _pending_labels(event: Event, registration: Registration) -> Iterator[Label]:
-    """Yield what the organizer has to settle for a registration."""
+    """Yield a label for each matter that the organizer has to settle for a registration."""
     spec, payment = event.spec, registration.payment
     if registration.overdue_since_ms is not None:
         yield Label.TRANSFER

@@ -1,7 +1,7 @@
-"""Reads orders and their totals from the stored rows, after bringing the rows up to date.
+"""Reads orders and their totals from the stored order rows, after bringing the rows up to date.
 
-The rows are far behind while they are built after an update, and during a rush. A small event is then read
-from the ledger, and other reads wait for the rows.
+The rows can be far behind the ledger: while they are rebuilt after a software update, and during a rush of
+orders. A small event is then read from the ledger instead, and other reads wait for the rows.
 """
 
 from __future__ import annotations
@@ -41,7 +41,10 @@ _NEEDS_ATTENTION: Final = Label.REFUND_OWED | Label.REFUND_ELSEWHERE | Label.CAN
 
 
 class EventOrders(ABC):
-    """The orders of one event. `totals` has the positive figures by counter and key: see `figures.py`."""
+    """The orders of one event. `totals` has the positive figures (see `figures.py`) by counter and key.
+
+    Methods with `labels` select the orders that have any of these labels.
+    """
 
     def __init__(self, figures: Mapping[str, int]) -> None:
         self._figures = figures
@@ -51,7 +54,7 @@ class EventOrders(ABC):
             self.totals[counter][key] = amount
 
     def count(self, labels: Label) -> int:
-        """Count the orders with each of these labels, and add the counts."""
+        """Return the sum of the labels' counts. An order with two of the labels counts twice."""
         return sum(self._figures.get(name, 0) for name in label_figures(labels))
 
     @abstractmethod
@@ -64,7 +67,7 @@ class EventOrders(ABC):
 
     @abstractmethod
     async def duplicates(self) -> int:
-        """Count the active registrations whose contact has several."""
+        """Count the active registrations whose contact has more than one."""
 
     @abstractmethod
     async def movements(self, limit: int) -> tuple[list[Movement], int]:
@@ -140,7 +143,7 @@ class OrderRows:
             return False
 
     async def catch_up_or_scan(self, event: str) -> EventOrders | None:
-        """Bring the event's rows up to date, or else return its orders from the ledger."""
+        """Bring the event's rows up to date and return None, or else return its orders from the ledger."""
         partitions = [partition_of(event)]
         try:
             if not await self.writer.catch_up_if_near(ORDER_ROWS_BACKLOG_FACTS, partitions):
@@ -156,9 +159,10 @@ class OrderRows:
     async def of_organizer(
         self, organizer: str, labels: Label
     ) -> dict[str, AsyncIterator[list[Registration]]]:
-        """Return the pages of registrations of each event that has any. Pages are read only when iterated.
+        """Return the pages of registrations with these labels, by event id. Pages are read when iterated.
 
-        The labels must not depend on the event, because outdated rows are not replaced first.
+        Use only labels that do not depend on the event's settings, because this does not refresh the rows
+        that a change of an event has made outdated.
         """
         await self.writer.catch_up()
         return {

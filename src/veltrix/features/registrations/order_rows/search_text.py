@@ -1,9 +1,11 @@
 """Computes, encrypts and decrypts an order's search text.
 
-Each person's part is encrypted under the key of the payload that it comes from, so an erasure ends both.
-Texts are stored, so a change of their content or of `search_key` needs a migration that removes them.
+Each person's part is encrypted under the key of the payload that it comes from, so an erasure makes both
+unreadable. Texts are stored, so a change of their content or of `search_key` needs a migration that removes
+them.
 
-A mark is a line that is matched exactly. Its letters are capitals, which no folded word of a query has.
+Besides words, a text has "marks": lines that are matched exactly, such as an invoice number. Marks are in
+capital letters, so they never match the words of a query, which are folded to lower case.
 
 Names on invoices are left out, because an invoice's key outlives the erasure of its buyer. Choices appear by
 their keys, so that rewording a choice changes no text.
@@ -38,11 +40,12 @@ from veltrix.ports.vault import Vault
 
 _KEY: Final = re.compile(r"[\w.-]{1,64}", re.ASCII)
 _PURPOSE: Final = "search"
-"""Authenticated with each part, because notes and other records use the same key."""
+"""The associated data of each encrypted part, which tells it from other records under the same key."""
 
 
 def search_text(order: Registration, data: PersonalData | None = None) -> SearchText:
-    # A search for a ticket code is rewritten to "#42#". The marks keep it from matching ticket 142.
+    """Build an order's search text. Without the decrypted `data`, the text has nothing personal."""
+    # A search for a ticket code is rewritten to "#42#". The delimiters keep it from matching ticket 142.
     words = [f"#{number}#" for number in order.item_numbers()]
     if order.invoices:
         words += [invoice_mark(invoice.name) for invoice in order.invoices]
@@ -92,19 +95,20 @@ async def encrypt_texts(vault: Vault, entropy: Entropy, orders: Sequence[Registr
 async def decrypt_texts(vault: Vault, stored: Sequence[StoredText]) -> dict[str, SearchText]:
     """Return the texts by registration, without the words of erased people.
 
-    A text is left out if it does not decrypt, as when a lost key has been recovered since it was written.
+    A text that cannot be decrypted is left out. That happens if its key was lost when the text was written,
+    and has been recovered since.
     """
     keys = await vault.keys([key_id for text in stored for key_id, _ in text.parts])
     texts = {}
     for text in stored:
-        order, words = text.public.registration, text.public.words
+        order_id, words = text.public.registration, text.public.words
         try:
             for key_id, encrypted in text.parts:
                 if key_id in keys:
-                    words += "\n" + decrypt_secret(encrypted, keys[key_id], _PURPOSE, order).decode()
+                    words += "\n" + decrypt_secret(encrypted, keys[key_id], _PURPOSE, order_id).decode()
         except DecryptionError:
             continue
-        texts[order] = msgspec.structs.replace(text.public, words=words)
+        texts[order_id] = msgspec.structs.replace(text.public, words=words)
     return texts
 
 
@@ -120,7 +124,7 @@ def _words_of(person: Person) -> str:
 
 
 def _answer_marks(answers: Mapping[str, Answer]) -> Iterator[str]:
-    """Yield a mark for whatever may be the key of a choice or a country."""
+    """Yield a mark for each answer that looks like the key of a choice or a country code."""
     for question, answer in answers.items():
         for value in answer if isinstance(answer, list) else (answer,):
             if isinstance(value, str) and _KEY.fullmatch(value):

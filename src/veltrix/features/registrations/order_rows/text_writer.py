@@ -1,8 +1,7 @@
 """Adds the search texts to the order rows that were written without them.
 
-A search computes the texts that are still missing, so this work only makes searches faster.
-
-A text needs the vault, and costs about as much as the rest of its row, so totals never wait for texts.
+A text needs the vault, and costs about as much as the rest of its row, so rows are often written without it.
+A search computes any missing texts itself, so this background work only makes searches faster.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ _log = get_logger("registration")
 async def write_search_texts(
     ports: Ports, rows: OrderRowWriter, create_throttle: Callable[[], Throttle]
 ) -> None:
-    """Follow the writer of the rows until cancelled."""
+    """Add the missing texts whenever `rows` has written rows without them, until cancelled."""
     failure_log = _log.backoff(
         "search_texts_not_stored", limits.ORDER_ROWS_DELAY_S, limits.READER_RETRY_MAX_S
     )
@@ -55,7 +54,7 @@ async def write_search_texts(
 async def write_text_page(
     store: OrderRowStore, queries: Queries, vault: Vault, entropy: Entropy, partition: int
 ) -> bool:
-    """Return whether texts were stored, which fails if the cursor moves meanwhile."""
+    """Store the texts for a page of rows. Return False if none are missing, or the cursor moved meanwhile."""
     cursor = (await store.cursors()).get(partition)
     seqs = await store.without_text(partition, limits.ORDER_ROWS_PAGE)
     if not cursor or not seqs:

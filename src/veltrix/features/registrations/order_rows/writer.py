@@ -1,8 +1,8 @@
-"""Writes the order rows from the ledger's facts, in the same transaction as its cursor.
+"""Writes the order rows from the ledger's facts, in the same transaction as the cursor into those facts.
 
 Rows depend only on the facts up to the cursor, so all processes compute the same rows, and a rebuild does
-too. A change of an event can affect any number of rows. It only marks them, and `refresh` then replaces them
-a page at a time.
+too. A change of an event can affect any number of rows. Such a change only marks the rows as outdated, and
+`refresh` then replaces them a page at a time.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
 
-_ORDER_ROWS_VAULT_WAIT_S: Final = 0.25  # then rows are written without their search texts
+_ORDER_ROWS_VAULT_WAIT_S: Final = 0.25  # after this time, rows are written without their search texts
 
 EncryptTexts = Callable[[Sequence[Registration]], Awaitable[list[StoredText]]]
 
@@ -49,13 +49,16 @@ class OrderRowWriter(FactReader[int]):
         super().__init__(queries, clock, partitions, _seq_if_relevant, delay_s, failure_log)
         self._rows = store
         self._encrypt_texts = encrypt_texts
-        self._takeover_s = 0.0  # a page that waits for the rows writes them itself
+        self._takeover_s = 0.0  # a request that needs the rows writes them itself, without waiting
         self.written_partitions = set(range(partitions))
         """The partitions in which this process may have left rows without a search text."""
         self.has_written = asyncio.Event()
         self._may_have_outdated = True
         self._last_pages: dict[int, tuple[Cursor, dict[str, NumberedFact]]] = {}
-        """For each partition, the cursor of this process's last write, and that page's events as of then."""
+        """By partition: the cursor after this process's last write, and the newest fact of each event in it.
+
+        It saves reading these events again for the next write.
+        """
 
     def note_written(self, partition: int) -> None:
         self.written_partitions.add(partition)
@@ -96,13 +99,17 @@ class OrderRowWriter(FactReader[int]):
     async def _write(
         self, partition: int, before: Cursor, after: Cursor, facts: Sequence[NumberedFact]
     ) -> bool:
-        own_cursor, stored = self._last_pages.pop(partition, (None, {}))
+        """Write the rows of `facts`, and move the cursor from `before` to `after`.
+
+        Returns False if another process has moved the cursor.
+        """
+        own_cursor, cached_event_facts = self._last_pages.pop(partition, (None, {}))
         is_takeover, event_ids = own_cursor != before, sorted({numbered.fact.event for numbered in facts})
-        if is_takeover or not stored.keys() >= set(event_ids):
+        if is_takeover or not cached_event_facts.keys() >= set(event_ids):
             stored_facts = await read_facts(self._queries, partition, await self._rows.event_seqs(event_ids))
         else:
-            stored_facts = [stored[event] for event in event_ids]
-        # Neither a page nor a rebuild of the rows waits for search texts.
+            stored_facts = [cached_event_facts[event] for event in event_ids]
+        # Compute search texts only in background work on buffered facts. Requests and rebuilds skip them.
         with_texts = is_background.get() and self._buffers[partition].page_after(before.seq) is not None
         changes = await self._changes(stored_facts, facts, with_texts=with_texts)
         try:
@@ -115,7 +122,7 @@ class OrderRowWriter(FactReader[int]):
         return is_written
 
     async def _texts(self, orders: Sequence[Registration]) -> dict[str, StoredText]:
-        """Return the orders' search texts, as far as the vault answers promptly."""
+        """Return the search texts by order id. Some are missing if the vault fails or is slow."""
         texts = []
         if self._encrypt_texts is not None:
             with suppress(PortError, TimeoutError):
@@ -131,7 +138,10 @@ class OrderRowWriter(FactReader[int]):
     async def _changes(
         self, stored_facts: Sequence[NumberedFact], facts: Sequence[NumberedFact], *, with_texts: bool
     ) -> list[EventChanges]:
-        """Compute the rows of `facts`. `stored_facts` have their events as of the cursor."""
+        """Compute the changes to the rows for `facts`, one item per event.
+
+        `stored_facts` has the newest fact with the state of each of these events, up to the cursor.
+        """
         event_seqs = {numbered.seq for numbered in stored_facts}
         stored_events = {numbered.fact.event: numbered.fact.event_after for numbered in stored_facts}
         orders = defaultdict[str, dict[str, tuple[Registration, int]]](dict)
@@ -166,9 +176,10 @@ def _newest_event_facts(facts: Sequence[NumberedFact]) -> dict[str, NumberedFact
 
 
 def _seq_if_relevant(numbered: NumberedFact) -> int | None:
-    """Give each fact its own subject, so that the rows are complete wherever the cursor stops.
+    """Return the fact's number as its `FactReader` subject, or None for a refused registration.
 
-    A refused registration has no row, as in the ledger.
+    With a subject of its own, no fact is skipped, so the rows are complete wherever the cursor stops. A
+    refused registration has no row, as in the ledger.
     """
     return None if numbered.fact.kind is FactKind.REGISTRATION_REFUSED else numbered.seq
 
