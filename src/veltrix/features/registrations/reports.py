@@ -1,6 +1,6 @@
 """An event's report: sales by ticket type and by day, and counts of form answers.
 
-Each count has three figures, such as "vegan: 12 with a seat, 2 of them unpaid, and 3 on the waitlist". The
+Each count has three figures, such as "vegan: 12 with a place, 2 of them unpaid, and 3 on the waitlist". The
 search index supplies them as a `Standing`, and the API returns them as `People`. This module adds labels, tax
 and the number of missing answers.
 """
@@ -185,7 +185,11 @@ def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
 
 
 def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSales]:
-    """Return a line for each workshop, and one line for all price steps that share a name."""
+    """Return the sales as buyers see the products.
+
+    Each slot row of an add-on, such as one workshop, has a line of its own. Price steps with the same title
+    share one line.
+    """
     spec = event.spec
     fmt = Formatter(language, spec.planned_start_ms())
     lines: dict[tuple[str, str], TicketSales] = {}
@@ -204,7 +208,7 @@ def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSa
 
 def _earliest_step(spec: EventSpec, step: TicketType) -> str:
     """Return the key of the first price step, even if buyers need a code for it."""
-    for _ in spec.ticket_types:  # bounds a cycle
+    for _ in spec.ticket_types:  # the loop is bounded, in case the steps form a cycle
         step = spec.ticket_type(step.after or "") or step
     return step.key
 

@@ -131,9 +131,8 @@ class RegistrationRows:
             if ticket.active and ticket.admits and registration.status is RegistrationStatus.CONFIRMED:
                 # `holder` is a version counter, so a ticket transfer invalidates the earlier code.
                 ticket_code = self._signer.ticket_code(registration.event, ticket.number, ticket.holder)
-            has_own_holder = (
-                ticket_out.number in decrypted.tickets
-            )  # a guest's or transferred ticket, not the contact's
+            # The holder of a guest's ticket or a transferred ticket is not the contact.
+            has_own_holder = ticket_out.number in decrypted.tickets
             holder = attendee if has_own_holder else attendee or contact
             rows.append(
                 ExportedTicket(

@@ -14,8 +14,8 @@ async def scan_registrations(
 ) -> AsyncIterator[list[Registration]]:
     """Yield non-empty pages of registrations, sorted by arrival number (the order of their requests).
 
-    A concurrent draw (lottery) renumbers registrations, and can move them to positions already scanned. Each
-    moves only once, so a second pass finds the missed registrations and yields them last.
+    A concurrent draw renumbers registrations, and can move them to positions already scanned. Each moves only
+    once, so a second pass finds the missed registrations and yields them last.
     """
     view = await queries.event(selection.event)
     if view is None or not view.event.has_pending_draw:

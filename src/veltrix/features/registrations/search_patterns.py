@@ -1,7 +1,8 @@
-"""Translates what the console shows into patterns for the search texts, which hold what is stored.
+"""Builds the patterns with which a search finds answers, invoice numbers and phone numbers.
 
-A choice is stored by its key, a country by its code, and a phone number as it was typed. Translating the
-query costs a purchase nothing, and finds a choice by its current wording.
+People search for what the console shows, but the search texts hold the stored values: a choice's key, a
+country's code, and a phone number as it was typed. So the query is translated into those values. This adds no
+work to a purchase, and finds a choice by its current wording.
 """
 
 from __future__ import annotations
@@ -47,7 +48,11 @@ def _country_labels() -> Mapping[str, str]:
 
 
 def word_finder(query: str, word: str, phonetic: str, labels: AnswerLabels) -> Finder | None:
-    """Return a function that finds what else counts as a word of the query, if anything does."""
+    """Return a function that searches a text for the other forms of `word`, or None if there are none.
+
+    These forms are an answer whose label contains the word, an invoice number, and a phone number in another
+    spelling. `word` is one word of `query`, and `phonetic` is its search key (see `search_words`).
+    """
     marks = [
         answer_mark(question, answer)
         for question, answers in labels.items()
@@ -63,7 +68,7 @@ def word_finder(query: str, word: str, phonetic: str, labels: AnswerLabels) -> F
         return find_mark
     digits = re.sub(r"\D", "", number)
     find_number = re.compile("|".join(_phone_patterns(digits, has_plus="+" in number))).search
-    # All spellings share their last digits, which rule out most texts fifty times faster.
+    # All spellings share their last digits. Checking those first rules out most texts fifty times faster.
     find_ending = re.compile(_GAP.join(digits[-_NATIONAL_DIGITS_MIN:])).search
     return lambda text: find_mark(text) or (find_ending(text) and find_number(text))
 

@@ -30,7 +30,7 @@ from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
 
 _Value = TypeVar("_Value", bound=StrEnum)
-_RETURNED: Final = "returned"
+_BOUNCED_MAIL: Final = "returned"
 _STATUSES_AFTER_0_7: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 """The statuses that release 0.7.0 rejects in a stored selection, which matters during an upgrade."""
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
@@ -118,7 +118,7 @@ SEARCH_PARAMS: Final = (
     QueryParam(
         "mail",
         "`returned`: only people to whom a mail could not be delivered.",
-        {"type": "string", "enum": [_RETURNED]},
+        {"type": "string", "enum": [_BOUNCED_MAIL]},
     ),
 )
 """The parameters that search in personal data, notes, tags and mails, or name registrations."""
@@ -131,7 +131,7 @@ async def select_registration_ids(
 ) -> tuple[str, ...]:
     """Return the ids of all registrations that are in a selection now, oldest first.
 
-    The order is that of their arrival, even if a draw (ticket lottery) has reordered them since.
+    The order is that of their arrival, even if a draw has reordered them since.
 
     Waits until the search index has loaded the event. Raises `Problem` for an invalid parameter, and
     `Unavailable`.
@@ -153,8 +153,8 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         if len(parameters.get(name, "")) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query(name, "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
     # Each default below is a valid value, so that an absent parameter passes its check.
-    if parameters.get("mail", _RETURNED) != _RETURNED:
-        raise invalid_query("mail", "wrong_value", expected=_RETURNED)
+    if parameters.get("mail", _BOUNCED_MAIL) != _BOUNCED_MAIL:
+        raise invalid_query("mail", "wrong_value", expected=_BOUNCED_MAIL)
     if parameters.get("twice", "true") != "true":
         raise invalid_query("twice", "wrong_value", expected="true")
     if not re.fullmatch(_SUSPICIOUS, parameters.get("suspicious", "true")):

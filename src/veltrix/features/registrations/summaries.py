@@ -92,7 +92,7 @@ class DrawTotals(msgspec.Struct):
     """The entries of an event's draw."""
 
     has_entries: bool
-    requested: dict[str, int]  # the tickets that undecided lottery entries ask for, by ticket type
+    requested: dict[str, int]  # the tickets that undecided entries ask for, by ticket type
 
 
 class EventSummary(msgspec.Struct):

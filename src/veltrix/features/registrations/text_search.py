@@ -39,9 +39,12 @@ from veltrix.ports.registration import Ports
 _CODE_PREFIX_MIN_CHARS: Final = 4
 """Ids and payment references match only by a prefix of at least this length, because an arbitrary part of
 them could equal a short name."""
-_SEARCH_ROWS_AT_ONCE: Final = 5_000  # cached texts that are compared before other tasks run
-_SEARCH_NOTES_REREAD_MS: Final = 300_000  # a note whose write is slow may appear with such an old time
-_TAGS_SHOWN_MAX: Final = 100  # of an event's tags, the most frequent ones
+_SEARCH_ROWS_AT_ONCE: Final = 5_000
+"""How many cached texts are compared before other tasks may run."""
+_SEARCH_NOTES_REREAD_MS: Final = 300_000
+"""Notes of this age are read again, because a slow write makes a note appear later than its timestamp."""
+_TAGS_SHOWN_MAX: Final = 100
+"""How many of an event's most frequent tags are shown."""
 
 
 class Matches(NamedTuple):
@@ -146,11 +149,14 @@ class TextSearch:
         return {originals[tag]: count for tag, count in counts.most_common(_TAGS_SHOWN_MAX)}
 
     def forget(self, event: str) -> None:
-        """Call when an erasure is published. Its keys are gone by then, so the person is not cached again."""
+        """Drop the event from the cache. Call this when an erasure is published.
+
+        The person's keys are gone by then, so a later search cannot cache their data again.
+        """
         self._events.pop(event, None)
 
     def follow(self, event: Event) -> None:
-        """Call when a change of the event is published, because its choices may be reworded."""
+        """Update the answer labels. Call this when a change of the event is published."""
         if entry := self._events.get(event.id):
             entry.set_labels(event)
 
@@ -170,7 +176,8 @@ class TextSearch:
         cached = {}
         for event in reversed(events):  # the first is evicted last
             version, entry = versions.get(event, RowsVersion()), self._events.pop(event, None)
-            # The rows also show an erasure that is not published, and go back in a restore.
+            # Start afresh after an erasure, even an unpublished one, and after a restore, which lowers the
+            # version.
             if entry is None or version.erasure_seq != entry.stored.erasure_seq or version < entry.stored:
                 entry = _CachedEvent(version)
             entry.stored = version
@@ -208,7 +215,7 @@ class TextSearch:
                 cached[view.event.id].set_labels(view.event)
 
     async def _read_page(self, cached: Mapping[str, _CachedEvent], events: Sequence[str]) -> None:
-        """Read rows of the first event, and of the others that are equally far, such as all unread ones."""
+        """Cache the next page of rows of the first event, and of the events that have the same `read_seq`."""
         seq = cached[events[0]].read_seq
         rows = await self._ports.order_rows.texts(
             [event for event in events if cached[event].read_seq == seq], seq, limits.PAGE_MAX_ROWS

@@ -145,7 +145,10 @@ class TransferOfferOperations:
         return created_response(offer, f"/v1/offers/{offer.offer}")
 
     def valid_days(self, access: RegistrationAccess) -> int:
-        """How long a new offer can be accepted. A present may wait for a birthday, until its pass expires."""
+        """Return for how many days a new offer can be accepted.
+
+        A gift pass may be meant for a later birthday, so its offer lasts until the pass expires.
+        """
         spec, registration = access.cached_event.event.spec, access.registration
         until_ms = valid_until_ms(spec, registration) if is_gift_pass(spec, registration) else 0
         return max(limits.OFFER_DAYS, (until_ms - self._clock.now_ms()) // limits.DAY_MS)
@@ -244,7 +247,7 @@ class TransferOfferOperations:
         registration = access.registration
         spec = access.cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
-        # Without it, the contact holds the ticket.
+        # A ticket without personal data of its own is held by the contact.
         offered_by_contact = ticket.payload is None or access.as_contact
         giver = decrypted.person if offered_by_contact else decrypted.tickets[ticket.number]
         offered_tickets = []

@@ -18,7 +18,7 @@ from veltrix.foundation.schemas.registration_responses import format_timestamp
 def moved_times(
     before: Event, after: Event, messages: Iterable[Message], language: str, now_ms: int
 ) -> Iterator[MovedTime]:
-    """Yield the times that move, and the announced openings that stay."""
+    """Yield the times that the rescheduling moves, and the future sale openings that it leaves unchanged."""
     for (kind, name, old_ms), (_, _, new_ms) in zip(
         _times(before.spec, language), _times(after.spec, language), strict=True
     ):
@@ -35,7 +35,7 @@ def moved_times(
 
 
 def first_earlier_opening_ms(announced: EventSpec, earlier: EventSpec) -> int | None:
-    """Return the first opening of a sale in which the two settings differ."""
+    """Return the first sale opening of `earlier` that differs from `announced`, or None if none differs."""
     pairs = zip(sale_windows(announced), sale_windows(earlier), strict=True)
     return min(
         (new.opens_ms or 0 for (_, old), (_, new) in pairs if old.opens_ms != new.opens_ms), default=None
@@ -43,6 +43,7 @@ def first_earlier_opening_ms(announced: EventSpec, earlier: EventSpec) -> int | 
 
 
 def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | None]]:
+    """Yield the kind, name and time of everything that a rescheduling can move."""
     for day in spec.remainder().scheduled_days():
         yield "day", "", day.planned_start_ms(spec.time_zone)
     for item in spec.programme:

@@ -225,7 +225,7 @@ class RescheduleOperations:
             spec = _postponed(old_spec, body, now_ms)
         if spec.time_zone != old_spec.time_zone and not await has_rules(Fix.UNKNOWN_TIMES.since):
             raise Problem("upgrade_in_progress")
-        # A ticket lottery (draw) may have moved too, which is restricted once people have entered it.
+        # The draw may have moved too, which is restricted once people have entered it.
         if (
             spec.draw != old_spec.draw
             and (view := await self._queries.event(event.id))
@@ -396,7 +396,7 @@ def _start_of(spec: EventSpec) -> int | None:
 
 
 def _postponed(spec: EventSpec, body: PostponeBody, now_ms: int) -> EventSpec:
-    """Validate the held days, and return the spec without a date. Raises `Problem`."""
+    """Return the spec without a date. Raises `Problem` if `held_days` (days that took place) is invalid."""
     postponed_ms = spec.postponed_ms or now_ms
     if body.held_days is not UNSET:
         begun = {

@@ -71,7 +71,7 @@ class RescheduleImpact(msgspec.Struct):
     earlier_sale_at: str | None = None
 
     def add(self, later: RescheduleImpact) -> None:
-        """Add the impact on a later occurrence. Of its times, only the missed ones are listed."""
+        """Add the impact on a later occurrence. Of its times, only those of missed messages are added."""
         for name in self.__struct_fields__:
             if isinstance(count := getattr(later, name), int):
                 setattr(self, name, getattr(self, name) + count)

@@ -237,6 +237,7 @@ class SlotOperations:
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
             return Step.DONE
+        # This dummy command only tests whether the current rules can cancel several items together.
         at_once = await self._system_commands.can_decide(cached_event, Cancel("", together=(1,)))
         cancellations = [
             (registration, command)
@@ -256,7 +257,8 @@ class SlotOperations:
             if decided is None or decided.decision.refusal is not None:
                 raise Problem("unavailable")
             context.count("done", 1)
-        # After cancellations the same page is read again, because rules before 15 take one ticket at a time.
+        # After cancellations the same page is read again, because rules versions before 15 cancel only one
+        # ticket per command.
         if not cancellations:
             progress.after = page[-1].arrival
         return Step.CONTINUE
@@ -273,7 +275,8 @@ def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeI
 def _next_cancel_command(spec: EventSpec, registration: Registration, *, at_once: bool) -> Cancel | None:
     """Return the next command that takes the registration out of cancelled slots and days, if any.
 
-    A paid donation stays. Rules before 15 cannot cancel several items `at_once`.
+    A paid donation stays. `at_once` says whether one command can cancel several items, which needs rules
+    version 15.
     """
     numbers = tickets_in_slots(registration, closed_slots(spec, registration))
     numbers |= tickets_on_cancelled_days(spec, registration)

@@ -1,4 +1,8 @@
-"""The reaction through which a series and its passes learn what has happened to the series' events."""
+"""Updates a series and the sale of its passes whenever one of the series' events changes.
+
+The sale is the separate event that sells the passes. It ends with the series' last date. A sale that ended
+for that reason can resume when dates are added, so this module records whether the organizer stopped it.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,10 @@ _LONGEST_MONTH_MS: Final = 31 * limits.DAY_MS
 
 
 class _Change(NamedTuple):
-    """A changed event. For the sale of passes, the other fields have what its current state does not show."""
+    """A change of an event. The other fields describe a sale of passes, and most match those of `PassSale`.
+
+    They are taken from the fact, because the event's current state no longer shows them.
+    """
 
     event: str
     open_version: int = 0
@@ -26,7 +33,7 @@ class _Change(NamedTuple):
     stopped_version: int = 0
     stopped_ms: int = 0
     known_ms: int = 0
-    """When the sale stopped, it was in line with the dates that had been planned by this time."""
+    """The sale is assumed to have known of all dates that were planned by this time."""
 
 
 class DateFollower:
@@ -67,7 +74,10 @@ class DateFollower:
         await self._pass_sync.sync_if_changed(record)
 
     async def _was_cut_short(self, series: Series, sale: Event, change: _Change) -> bool:
-        """Whether a published date was still to come when the sale stopped. Only organizers stop it so."""
+        """Whether the sale stopped while a published date was still to come.
+
+        That shows that the organizer stopped it, because a sale does not stop by itself before its last date.
+        """
         stopped_at = local_time(change.stopped_ms, sale.spec.time_zone)
         for occurrence in series.dates:
             if occurrence.event and (occurrence.undated or occurrence.starts > stopped_at):
@@ -78,10 +88,12 @@ class DateFollower:
 
 
 def _planned_ms(date: Event) -> int:
+    """Return when the date was created or last rescheduled."""
     return max(date.created_ms, date.moves.rescheduled_ms)
 
 
 def _was_awaited(date: Event, change: _Change) -> bool:
+    """Whether the date was published, not cancelled and known to the sale when the sale stopped."""
     if date.status is EventStatus.CANCELLED and date.changed_ms <= change.stopped_ms:
         return False
     if not date.spec.has_date() and change.known_ms < change.stopped_ms:

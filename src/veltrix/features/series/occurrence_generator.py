@@ -397,7 +397,8 @@ class OccurrenceGenerator:
             view = await self._queries.event(event_id)
             if view is None:
                 return Occurrence(occurrence.number, occurrence.at, event_id, "-", moved=occurrence.moved)
-            # The slots that the first event has cancelled are an edit of its own.
+            # Slots that were cancelled at an adopted event are not in the template. The fingerprint ignores
+            # those cancellations, so that they count as an edit of this occurrence.
             spec = with_open_slots(view.event.spec) if occurrence.event else view.event.spec
             return Occurrence(occurrence.number, occurrence.at, event_id, spec_fingerprint(spec)).synced_with(
                 view.event

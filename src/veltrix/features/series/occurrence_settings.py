@@ -35,7 +35,10 @@ _PER_OCCURRENCE_FIELDS: Final = (
 
 
 def shifted_body(body: Mapping[str, Any], offset: timedelta) -> dict[str, Any]:
-    """Return one occurrence's request body for another. The weekdays of slots apply to the whole series."""
+    """Return an occurrence's request body, moved by `offset`.
+
+    The weekdays of slots are not moved, because they apply to the whole series.
+    """
     spec = spec_of_body(body)
     starts, ends = shifted_times(spec, offset, spec.time_zone)
     moved = moved_copy(spec, starts, ends)
@@ -102,7 +105,7 @@ def _planned_and_current(
     current = with_code_texts(cached_event.event.spec, series, hashes)
     if current.programme == spec_of_body(series.template).programme:
         planned = replace(planned, programme=current.programme)  # releases up to 1.0.0 did not shift it
-    # Times that were merely extended to cover the slots are no edit.
+    # A start or end that was merely extended to cover the slots does not count as an edit.
     spanned = extended_to_last_slot(extended_to_first_slot(replace(planned, programme=current.programme)))
     times = {
         name: getattr(current, name)
@@ -122,7 +125,11 @@ def _differences(first: EventSpec, second: EventSpec) -> list[str]:
 
 
 class SeriesMove:
-    """Moves occurrences as far as the new `times` of `source` are from its regular ones."""
+    """Computes the new times of occurrences when the move of one occurrence is applied to the series.
+
+    `source` is that occurrence, and `times` are its new start and end. The others move by the distance
+    between `times` and the regular times of `source`, which are those that the template gives it.
+    """
 
     def __init__(self, series: Series, source: Occurrence, old_start: str, times: tuple[str, str]) -> None:
         self._series = series
@@ -134,7 +141,11 @@ class SeriesMove:
         return self._times(spec_of_body(self._series.template), self._end_shift)
 
     def times_of(self, occurrence: Occurrence, spec: EventSpec, *, keeps_own: bool) -> tuple[str, str] | None:
-        """Return an occurrence's new start and end, or None if the occurrence keeps a time of its own."""
+        """Return an occurrence's new start and end, or None if it does not move.
+
+        A postponed occurrence never moves. With `keeps_own`, neither does one whose start was edited, and one
+        whose end was edited keeps its length.
+        """
         regular = self._regular(occurrence, spec.starts_local)
         if spec.postponed_ms or (keeps_own and spec.starts_local != regular.starts_local):
             return None
@@ -143,7 +154,10 @@ class SeriesMove:
         return self._times(regular, self._end_shift)
 
     def _regular(self, occurrence: Occurrence, actual_start: str) -> EventSpec:
-        """Return the template for an occurrence, which need not have been extended to its first slot."""
+        """Return the spec that the template gives an occurrence, extended to cover its slots.
+
+        The start is not extended if the occurrence actually starts at the template's time.
+        """
         spec = extended_to_last_slot(spec_of_body(_shifted_template(self._series, occurrence.at)))
         return spec if spec.starts_local == actual_start else extended_to_first_slot(spec)
 

@@ -17,7 +17,7 @@ from veltrix.ports.registration import Ports
 
 
 class PassSale(msgspec.Struct, frozen=True):
-    """The numbers only rise, so facts may arrive in any order and more than once."""
+    """The stored state of one sale. Its numbers only rise, so facts may arrive in any order, and twice."""
 
     open_version: int = 0
     """The event's latest version in which the sale was open."""
@@ -52,16 +52,16 @@ class PassSaleStore:
         return record is not None and record.value.is_stopped
 
     async def has_new_date(self, sale: Event) -> bool:
-        """Whether the series got a date too late to extend the sale.
+        """Whether a date was added or rescheduled too late to extend the sale before it ended.
 
-        Dates from before the record do not count, so that an update of Veltrix reopens no sale.
+        Dates from before this record was created do not count, so that upgrading Veltrix reopens no sale.
         """
         record = await self.records.get(sale.organizer, sale.id)
         too_late_ms = sale.spec.planned_end_ms() - limits.SERIES_RECHECK_MS
         return record is not None and record.value.new_date_ms > max(record.document.created_ms, too_late_ms)
 
     async def ended_before_update(self, sale: Event) -> bool:
-        """Whether the sale has ended under a release without these records."""
+        """Whether the sale ended before Veltrix was upgraded to a release that keeps these records."""
         record = await self.records.get(sale.organizer, sale.id)
         return record is None or record.document.created_ms > sale.spec.planned_end_ms()
 

@@ -32,8 +32,8 @@ def shared_transfer_view(
 ) -> BankTransferView | None:
     """Return the payment instructions, or None unless the buyer chose a bank transfer and an amount is due.
 
-    Like the invoice, they use the first registration's payment reference. If no seats are held, an open
-    invoice's due date applies.
+    Like the invoice, they use the first registration's payment reference. If no registration is on hold, an
+    open invoice's due date applies.
     """
     first, event = next((booked for booked in occurrences if booked.registration.payment), occurrences[0])
     spec = event.spec

@@ -200,7 +200,6 @@ class BookingActions:
             organizer, limits.PAYMENTS_MAX, about=_jobs_subject(registration)
         )
         return any(
-            # A job's `order` holds its parameters.
             job.value.status not in FINAL_JOB_STATUSES
             and job.value.params.get("amount_minor") == amount_minor
             for job in jobs

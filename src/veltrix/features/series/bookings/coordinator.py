@@ -3,7 +3,7 @@
 Each occurrence is a separate event, and no transaction spans events. So a booking goes through stages:
 
 1. `TAKING`: seats are held (temporarily reserved) in one event after another. All bookings use the same
-order, so two bookings cannot block each other.
+   order, so two bookings cannot block each other.
 2. `HELD`: all holds were granted, and the booking waits for its payment.
 3. `CONFIRMING`, then `CONFIRMED`. After a refused or expired hold, `RELEASING`, then `RELEASED`.
 
@@ -234,9 +234,11 @@ class BookingCoordinator:
         await self._load_decisions(booking)
 
     async def _check_payment(self, record: Record[Booking], booking: Booking, now_ms: int) -> int:
-        """Confirm the booking once it is paid, or release it if a hold has expired. Occurrences that are
-        cancelled or transferred are ignored, unless all are. The payment is requested by mail only after
-        some minutes."""
+        """Confirm the booking once it is paid, or release it if a hold has expired.
+
+        Return the time of the next check. Occurrences that are cancelled or transferred are ignored, unless
+        all are. The mail that requests the payment is sent only after some minutes.
+        """
         registrations = await self._load_registrations(booking)
         untransferred = [registration for registration in registrations if not registration.is_passed_on]
         registrations = await without_cancelled_events(self._event_cache, untransferred) or registrations
@@ -284,10 +286,12 @@ class BookingCoordinator:
         The booking is done once every occurrence is paid or has expired. If the transfer covers only some
         occurrences, the paid ones stay valid, because they may take place before the unpaid ones expire.
         """
-        if _is_payment_partly_recorded(registrations):  # one mail confirms all that it pays for
+        # Wait until the payment has reached all its registrations, so that one mail confirms them all.
+        if _is_payment_partly_recorded(registrations):
             return now_ms + _RETRY_MS
         replacements = _replacements(booking, registrations)
-        if not all(new.account and new.account.origin for new in replacements):  # prices are in transit
+        # Wait until each rebooking has moved its prices to the new registration.
+        if not all(new.account and new.account.origin for new in replacements):
             return now_ms + _RETRY_MS
         booking.replacements = sorted({*booking.replacements, *(new.id for new in replacements)})
         deadlines_ms, expired = [], []
@@ -470,7 +474,13 @@ def _command_name(record: Record[Booking], command: type[_Command]) -> str:
 
 def _is_payment_partly_recorded(registrations: Sequence[Registration]) -> bool:
     """Whether an online payment has reached some of these registrations, while others still await it."""
-    recorded = {paid.id for each in registrations if each.account for paid in each.account.payments}
+    recorded = {
+        paid.id
+        for registration in registrations
+        if registration.account
+        for paid in registration.account.payments
+    }
     return any(
-        each.payment and each.payment.opened and each.payment.opened.id in recorded for each in registrations
+        registration.payment and registration.payment.opened and registration.payment.opened.id in recorded
+        for registration in registrations
     )

@@ -215,7 +215,7 @@ class EmailSync:
         source: BuyerContact,
         person: Person,
     ) -> None:
-        """Mail the new links. `dedup_key` is the deduplication key of the mails.
+        """Mail the new links.
 
         One mail lists all valid tickets. Any other registration gets a separate mail only if it is the
         `source` of the correction or a refund is due.

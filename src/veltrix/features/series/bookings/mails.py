@@ -98,7 +98,11 @@ class BookingMails:
     async def request_payment(
         self, organizer: str, booking_id: str, booking: Booking, *, is_update: bool
     ) -> None:
-        """Send the payment request unless the booking is paid. An update has other dates or is due sooner."""
+        """Send the payment request, unless the booking is paid.
+
+        `is_update` means that a request was sent before, and the dates have changed or the deadline is
+        earlier.
+        """
         booked = await self._active_registrations(booking)
         if any(is_held_until_paid(registration) for registration, _ in booked):
             dedup_key = f"{booking_id} held"
@@ -209,7 +213,10 @@ class BookingMails:
         dedup_key: str,
         replaces: NoticeKind | None = None,
     ) -> None:
-        """Send a mail to the booking's contact, unless they were erased or their address gets no mail."""
+        """Send a mail to the booking's contact, unless they were erased or their address gets no mail.
+
+        `compose` builds the mail. `replaces` is the kind of the single registration's mail that it replaces.
+        """
         (first, spec) = booked[0]
         registrations = [registration for registration, _ in booked]
         contacts = [data.person for data in await decrypt_registrations(self._vault, registrations)]

@@ -61,8 +61,9 @@ from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 
-_SHOWN_TOTAL_MAX_MINOR: Final = 10**15  # above any order, and exact in JSON
-_BOOKING_ATTEMPTS_MAX: Final = 20  # of one request, if seats become free again after each refusal
+_SHOWN_TOTAL_MAX_MINOR: Final = 10**15  # higher than any order's total, and still exact as a JSON number
+_BOOKING_ATTEMPTS_MAX: Final = 20
+"""How many attempts one request makes if seats become free again after each refusal."""
 
 ROUTE: Final = "POST /v1/bookings"
 _FAILED_STAGES: Final = frozenset({BookingStage.RELEASING, BookingStage.RELEASED})
@@ -494,9 +495,8 @@ class BookingOperations:
                     DateOut(occurrence.event, registration=None, status=None, link=None, url=None)
                 )
                 continue
-            link = self._links.signer.link(
-                registration.id, 1
-            )  # the first holder's link, even after a ticket transfer
+            # Return the first holder's link (holder version 1), even after a ticket transfer.
+            link = self._links.signer.link(registration.id, 1)
             occurrences.append(
                 DateOut(occurrence.event, registration.id, registration.status, link, self._links.page(link))
             )

@@ -28,12 +28,17 @@ class Gifts:
     commands: SystemCommands
 
     async def withdrawable(self, access: RegistrationAccess) -> list[Registration]:
+        """Return the passes that the caller has given away and may still withdraw from."""
         spec, now_ms = access.cached_event.event.spec, self.clock.now_ms()
         return [gift for gift in await self._given(access) if giver_may_withdraw(spec, gift, now_ms)]
 
     async def withdraw(self, access: RegistrationAccess) -> None:
-        """Cancel the unused gifts. Raises `Problem` if the caller has only gifts that must stay."""
+        """Withdraw from the purchase of the unused gifts.
+
+        Raises `Problem` if the caller has only gifts that cannot be withdrawn, and no pass of their own.
+        """
         gifts = await self.withdrawable(access)
+        # If there is nothing else to withdraw, try the other gifts, so that the caller gets their refusal.
         for gift in gifts or ([] if holds_pass(access) else await self._given(access)):
             command, name = Withdraw(gift.id, by_giver=True), f"withdraw/{gift.id}/{gift.version}"
             # The version makes sure that the gift has not been passed on again.
@@ -58,7 +63,7 @@ class Gifts:
         ):
             return []
         found = [own]
-        for registration in found:
+        for registration in found:  # the list grows, so that further transfers are followed too
             for received_id in transferred_registration_ids(registration):
                 if len(found) < limits.TRANSFERS_FOLLOWED_MAX and (
                     received := await self.queries.registration(received_id)

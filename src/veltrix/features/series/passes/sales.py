@@ -319,7 +319,8 @@ class PassSaleOperations:
             "pools": [{"key": _POOL, "capacity": _PASSES_MAX}],
             "categories": ticket_types,
             "seats_per_registration": 1,
-            # Buyers can neither transfer nor cancel a pass, but see `is_gift_pass`.
+            # Buyers can neither transfer nor cancel a pass. Only a gift pass (`is_gift_pass`) can always be
+            # transferred.
             "passing_on": False,
             "returning": False,
             "reminders": [],
@@ -329,7 +330,7 @@ class PassSaleOperations:
 def _pass_ticket_type(
     series: Series, settings: PassSaleSettings, params: PassOfferParams, key: str, languages: Sequence[str]
 ) -> dict[str, Any]:
-    """Return the sale's ticket type for one offer. `params.ticket` is the type that each visit books."""
+    """Return the sale's ticket type for one offer."""
     return {
         "key": key,
         "title": pass_text("gift" if params.visits == 1 else "kind", languages, visits=params.visits),
