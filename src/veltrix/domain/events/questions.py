@@ -40,10 +40,10 @@ YES_OR_NO: Final = (*CHECKBOXES, QuestionKind.YES_NO)
 
 
 class QuestionScope(StrEnum):
-    """Whether a question is asked once for each registration, or for every ticket (`SEAT`)."""
+    """Whether a question is asked once for each registration, or for every ticket."""
 
     REGISTRATION = "registration"
-    SEAT = "seat"
+    TICKET = "seat"
 
 
 class Condition(Struct, frozen=True):

@@ -64,7 +64,7 @@ class KeptNotice(msgspec.Struct):
 class KeptChoice(msgspec.Struct):
     """A category of mail that is not sent to the person."""
 
-    ticket_type: str = msgspec.field(name="category")
+    category: str
     reason: str
     since: str
 

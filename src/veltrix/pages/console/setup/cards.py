@@ -80,7 +80,7 @@ class CardPages(PageGroup):
         return _card_dialog(visitor, await _read(visitor), _keys(visitor, "section", "card"))
 
     @console_page("POST", "/events/{event}/settings/card", "saveSectionCard", Scope.WRITE)
-    async def save_pass(self, visitor: Visitor) -> HttpResponse:
+    async def save_card(self, visitor: Visitor) -> HttpResponse:
         """Add or change a card."""
         edited = await _read(visitor)
         fields = _keys(visitor, "section", "card")
