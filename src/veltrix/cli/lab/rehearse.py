@@ -152,10 +152,9 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         if rush:
             _rehearse_rush(cluster, Rush(rush, over, pay), fault or [], repeat, as_json=as_json)
         results_file = cluster.directory / report.RESULTS_FILE
-        results = report.read_results(results_file) if more else []
         if not more:
             results_file.unlink(missing_ok=True)
-        faults = _select_faults(fault or [], cluster)
+        results, faults = report.read_results(results_file), _select_faults(fault or [], cluster)
 
         def record_result(result: Result) -> None:
             results.append(result)
@@ -163,10 +162,8 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
             if not as_json:
                 report.print_result(result, console())
 
-        run_and_clean_up(
-            _run_faults(cluster, faults, repeat, rehearsal, record_result, fit_rate=fit_rate),
-            clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
-        )
+        rehearsals = _run_faults(cluster, faults, repeat, rehearsal, record_result, fit_rate=fit_rate)
+        run_and_clean_up(rehearsals, clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down)
     table = report.markdown(results, remark or _describe_setup(cluster))
     report.write_markdown(markdown or cluster.directory / "rehearsed.md", table)
     _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
