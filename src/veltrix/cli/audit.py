@@ -1,6 +1,6 @@
 """`veltrix audit`: replays the command log, and compares the result with the stored state (the ledger).
 
-It also checks that the journal of money movements balances, that draws (lotteries) are reproducible, and that
+It also checks that the journal of money movements balances, that draws are reproducible, and that
 the keys in the vault decrypt all personal data.
 """
 

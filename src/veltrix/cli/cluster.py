@@ -111,7 +111,7 @@ def open_or_create_cluster(
 
 
 def switch_early_failover(local_cluster: LocalCluster, is_on: bool) -> LocalCluster:
-
+    """Return the cluster with early failover on or off. Warn if it cannot be turned on."""
     local_cluster = local_cluster.with_early_failover(is_on)
     if is_on and not local_cluster.plan.has_early_failover:
         warn("Early failover stays off: only a stopped cluster of the profile ha can turn it on.")

@@ -124,6 +124,10 @@ def upgrade_debian(
 def _deployment(
     directory: Path, hosts: Sequence[str] = (), package: Path | None = None, *, is_recovery: bool = False
 ) -> Iterator[Deployment]:
+    """Lock the cluster's directory, and yield the deployment that the directory describes.
+
+    In a recovery, a public certificate that browsers would reject causes a warning instead of an error.
+    """
     from veltrix.cli.common.failures import Failure
     from veltrix.ops.setup.cluster_deployment.deployment import Deployment, PlaybookFailed, locked
     from veltrix.ops.setup.cluster_deployment.package import cluster_package

@@ -64,7 +64,7 @@ def copy_reminder(directory: Path) -> str:
 
 
 def announce_early_failover(directory: Path, inputs: Inputs) -> None:
-    """Say so if this command has added the default of a new cluster to the operator's file."""
+    """Tell the operator if this command has turned on early failover, the default for a new cluster."""
     from veltrix.cli.common.output import warn
     from veltrix.ops.setup.cluster_files.inputs import DEPLOYMENT_FILE, HOSTS_FILE
 
@@ -84,7 +84,7 @@ def warn_of_omitted_mails(inputs: Inputs) -> None:
 
 
 def check_certificate(directory: Path, inputs: Inputs, *, only_warn: bool) -> None:
-    """Refuse a supplied certificate that browsers would reject. A recovery must go on with a warning."""
+    """Refuse a supplied certificate that browsers would reject, or with `only_warn` print a warning."""
     from veltrix.cli.common.output import warn
     from veltrix.ops.setup.cluster_files.inputs import PUBLIC_CERTIFICATE, invalid_input
     from veltrix.ops.setup.cluster_files.public_certificate import rejection_reason

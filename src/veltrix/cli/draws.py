@@ -1,4 +1,4 @@
-"""`veltrix draw`: verifies a ticket lottery (a draw) by recomputing it from its published files.
+"""`veltrix draw`: verifies a draw by recomputing it from its published files.
 
 The ranking of the entries follows from the list of entries, a secret whose hash (the commitment) was
 published in advance, and one round of drand, a public randomness beacon. An entry's `place` is its rank. A

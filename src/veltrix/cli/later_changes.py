@@ -1,4 +1,8 @@
-"""The part of `veltrix restore` about access that was taken away after the backup."""
+"""The part of `veltrix restore` that repeats the revocations, removals and erasures made after the backup.
+
+These changes are read from the later state: data that is newer than the backup, taken from the old data
+directory or from the replica (the continuous backup).
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,10 @@ _PREVIEW_FIELDS: Final = ("later_changes", "later_activity", "may_have_returned"
 
 
 def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool, quiet: bool) -> None:
-    """Copy the old directory if there is one, or else the replica's end. A later run reuses the copy.
+    """Copy the later state from the `old` data directory, or else download the replica's newest state.
 
-    The replica is not read for the replacement of a lost log or key, or for a trial copy of a backup.
+    A repeated run reuses the copy. The replica is not read if a lost log or key is being replaced
+    (`is_replacement`), or for a trial copy of a backup.
     """
     from veltrix.app.data_directory import REPLICA, DataDirectory, Restoring
     from veltrix.app.replica.setup import replica_of
@@ -47,13 +52,16 @@ def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool,
                 with closing(replica_of(config)) as replica:
                     later_state.download_replica_end(data, replica, progress.step)
             except PortError as error:
-                if marker.backup == REPLICA:  # it was readable a moment ago, so another run can succeed
+                if marker.backup == REPLICA:  # the replica was just downloaded, so a retry can succeed
                     raise
                 warn(f"the replica is not compared with the restored data: {error}")
 
 
 def review_changes(config: Config, report: RestoreReport, *, preview: bool, as_json: bool) -> None:
-    """List the changes, and ask on a terminal. A preview or a refusal leaves the restore unfinished."""
+    """List the later changes and, on a terminal, ask whether to repeat them.
+
+    After a preview or a refusal, exit and leave the restore unfinished.
+    """
     from veltrix.app.data_directory import DataDirectory
 
     if as_json:
@@ -76,8 +84,8 @@ def review_changes(config: Config, report: RestoreReport, *, preview: bool, as_j
         )
     elif preview and not changes:
         print_text("Nothing was revoked, removed or erased since the backup.")
-    asks = repeated and sys.stdin.isatty() and sys.stdout.isatty()
-    if preview or (asks and not typer.confirm("Repeat them?")):
+    must_confirm = repeated and sys.stdin.isatty() and sys.stdout.isatty()
+    if preview or (must_confirm and not typer.confirm("Repeat them?")):
         print_text(
             "Nothing was repeated, and the restore is not complete. To complete it, run "
             f"`{DataDirectory.of(config).command('restore')}`. "
@@ -98,7 +106,7 @@ def _print_changes(title: str, changes: Sequence[ListedChange]) -> None:
 
 
 def print_lost_access(report: RestoreReport) -> None:
-    """Print the lost period, and the access that may have returned."""
+    """Print the period whose changes are lost, and which revoked access may be valid again."""
     if (period := report.lost_period) is None:
         return
     times = f"from {period.since} to {period.until}"

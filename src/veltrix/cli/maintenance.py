@@ -179,10 +179,12 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     restore: to get only the verdict, use `--check`, whose exit code is also 1 while items are open.
     """
     config = load_config(file, data=data, isolate_trial=False).config
-    compares = bool(skip_after or preview or (later_data and not check))
-    changes = bool(backup or keys or replica or pause_sales or trial or suspend_access or compares)
-    _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
-    if compares or later_data:
+    uses_later_state = bool(skip_after or preview or (later_data and not check))
+    changes_data = bool(
+        backup or keys or replica or pause_sales or trial or suspend_access or uses_later_state
+    )
+    _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes_data)
+    if uses_later_state or later_data:
         _require_one_machine(config)
     skip_after_ms = round(_past_time("--skip-after", skip_after).timestamp() * 1000) if skip_after else None
     _mark_trial(config, is_wanted=trial, has_source=bool(backup or replica))
@@ -199,8 +201,8 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
         _handle_held_notices(config, held, as_json=as_json)
         return
     if check:
-        old = load_config(file, data=str(later_data)).config if later_data else None
-        raise typer.Exit(_check_restore(config, old, as_json=as_json))
+        old_config = load_config(file, data=str(later_data)).config if later_data else None
+        raise typer.Exit(_check_restore(config, old_config, as_json=as_json))
     from veltrix.ops.restoring.later_changes import AccessOptions
 
     review = partial(review_changes, config, preview=preview, as_json=as_json)
@@ -335,6 +337,7 @@ def _repair(
 
 
 def _check_restore(config: Config, old: Config | None, *, as_json: bool) -> ExitCode:
+    """Print the open items and the verdict. `old` is the configuration for the `--later-data` directory."""
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.open_items import print_open_items
     from veltrix.ops.restore_check import check_restore

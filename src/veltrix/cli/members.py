@@ -61,7 +61,7 @@ def invite(
         raise typer.BadParameter(f"{email!r} is not a valid e-mail address", param_hint="--email") from error
 
     async def add(sign_ins: SignIns) -> tuple[Role, str]:
-        # Members are looked up by a keyed hash of their address, which `sign_ins.address` computes.
+        # Members are looked up by a keyed hash of their address, which `address_hash` computes.
         memberships = await sign_ins.members.by_address(sign_ins.address_hash(address)) if address else []
         existing = next((candidate for candidate in memberships if candidate.organizer == organizer), None)
         if existing is None:

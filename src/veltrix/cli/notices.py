@@ -224,7 +224,7 @@ def _request_action(
         selection = _build_selection(organizer, filters, allow_empty=organizer is not None)
         if kind is AdminActionKind.REPLAY:
             selection = with_replay_defaults(selection)
-        is_needless = kind is not AdminActionKind.REPLAY and not await ports.deliveries.search(
+        nothing_is_held = kind is not AdminActionKind.REPLAY and not await ports.deliveries.search(
             replace(selection, held=True), before=None, limit=1
         )
         actions = []
@@ -232,13 +232,13 @@ def _request_action(
             action = build_notice_action(kind, name, selection, SystemClock().now_ms(), by=CLI_AUTHOR)
             number = await ports.notification_settings.add_action(action)
             actions.append({"order": number, "organizer": name})
-        return actions, is_needless
+        return actions, nothing_is_held
 
-    actions, is_needless = with_notification_ports(config, request)
+    actions, nothing_is_held = with_notification_ports(config, request)
     if as_json:
         print_json(actions)
         return
-    if is_needless:
+    if nothing_is_held:
         print_text("No notice is held at the moment.")
         return
     effect = {"replay": "send them again", "release": "send them", "drop": "drop them"}[kind]

@@ -107,7 +107,7 @@ def check_account(
     while not report["test"] and ("test_webhook", "wait") in [
         (step["name"], step["reason"]) for step in report["steps"]
     ]:
-        time.sleep(limits.RETRY_MIN_S)  # for the webhook; the server gives up after a minute
+        time.sleep(limits.RETRY_MIN_S)  # wait for the test webhook; the server gives up after a minute
         report = request_json("POST", "/v1/payment-account/check/continue", url, key)
     if as_json:
         print_json(report)

@@ -129,9 +129,7 @@ def _from_veltrix_error(error: BaseException) -> Failure | None:
         database_failure = None if "; " in text or ". " in text else _from_database_message(text)
         if database_failure is None:
             return Failure(text)
-        return Failure(
-            text if ": " in text else database_failure.message, database_failure.remedy
-        )  # driver errors lack a remedy
+        return Failure(text if ": " in text else database_failure.message, database_failure.remedy)
     return None
 
 

@@ -19,7 +19,10 @@ def transfer_ownership_at_exit(directory: Path) -> None:
 
 
 def transfer_ownership(directory: Path, of: int = 0) -> None:
-    """Transfer all files and folders of the user id `of` (by default root) to the owner of the directory."""
+    """Give the directory's owner everything in it that belongs to the user with the id `of` (0 is root).
+
+    Symbolic links and files with several hard links are skipped.
+    """
     try:
         directory_stat = directory.stat()
     except OSError:
@@ -28,7 +31,7 @@ def transfer_ownership(directory: Path, of: int = 0) -> None:
         return
     for _, folders, files, directory_fd in os.fwalk(directory):
         for name in (*folders, *files):
-            with suppress(OSError):  # it is gone, or on a file system without owners
+            with suppress(OSError):  # the file was deleted, or its file system has no owners
                 info = os.stat(name, dir_fd=directory_fd, follow_symlinks=False)
                 is_safe_to_chown = stat.S_ISDIR(info.st_mode) or (
                     stat.S_ISREG(info.st_mode) and info.st_nlink == 1

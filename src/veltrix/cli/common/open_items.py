@@ -1,6 +1,4 @@
-"""Prints open items: problems that an organizer must resolve, such as unaccounted payments after a
-restore.
-"""
+"""Prints open items: problems that an organizer must resolve, such as unaccounted payments."""
 
 from __future__ import annotations
 
@@ -12,9 +10,7 @@ from veltrix.ops.open_items import OpenItem
 
 
 def print_open_items(items: Sequence[OpenItem]) -> None:
-    """Print each item's description (`said`), grouping consecutive items with the same organizer and
-    remedy.
-    """
+    """Print the items' descriptions, grouping consecutive items with the same organizer and remedy."""
     for (organizer, remedy), group in groupby(items, key=lambda item: (item.organizer, item.remedy)):
         lines = [f"  {item.said}" for item in group]
         print_text("\n".join([f"Open for {organizer}:", *lines, f"  What to do: {remedy}"]))

@@ -100,6 +100,7 @@ def platform_urls(config: Config) -> tuple[str, str]:
 
 
 def read_passwords(path: Path) -> dict[str, str]:
+    """Return the passwords by PostgreSQL role, from a TOML file or a directory with one file per role."""
     try:
         if path.is_dir():  # as Kubernetes and Docker mount secrets
             files = [file for file in path.iterdir() if file.is_file() and not file.name.startswith(".")]

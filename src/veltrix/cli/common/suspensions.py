@@ -9,6 +9,7 @@ if TYPE_CHECKING:
 
 
 def suspended_ids(config: Config) -> set[str]:
+    """Return the ids of everything that is suspended, for all organizers."""
     import asyncio
 
     from veltrix.foundation.records.suspensions import Suspensions
