@@ -180,10 +180,8 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     """
     config = load_config(file, data=data, isolate_trial=False).config
     uses_later_state = bool(skip_after or preview or (later_data and not check))
-    changes_data = bool(
-        backup or keys or replica or pause_sales or trial or suspend_access or uses_later_state
-    )
-    _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes_data)
+    changes = bool(backup or keys or replica or pause_sales or trial or suspend_access or uses_later_state)
+    _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
     if uses_later_state or later_data:
         _require_one_machine(config)
     skip_after_ms = round(_past_time("--skip-after", skip_after).timestamp() * 1000) if skip_after else None

@@ -58,7 +58,7 @@ def erase(
     for entry in events:
         if entry["event"] not in erased_events:
             erasures.append(request_json("POST", f"/v1/events/{entry['event']}/erasures", url, key, body))
-            # An erasure also covers the other dates of the person's orders in a series of events.
+            # An erasure also covers the person's orders at other occurrences of a series.
             erased_events.update([entry["event"], *erasures[-1].get("other_events", ())])
     if as_json:
         print_json(erasures)

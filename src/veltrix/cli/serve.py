@@ -95,7 +95,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
         run_until_signal(run(loaded.config, ready=on_ready), stopping)
     except Retired as error:  # another server has superseded this one
         problem, _, remedy = str(error).partition("; ")
-        raise Failure(problem, remedy, ExitCode.USAGE) from None  # systemd does not restart after this code
+        raise Failure(problem, remedy, ExitCode.USAGE) from None  # systemd does not restart on USAGE
     if not logs_json:
         console().print("Stopped.")
 

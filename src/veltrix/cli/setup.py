@@ -72,6 +72,7 @@ def setup(
 
 
 def _apply_and_check(steps: list[Step], config: Config) -> bool:
+    """Run the setup steps, and return whether the server then passes its checks."""
     from veltrix.app.data_directory import DataDirectory
     from veltrix.ops.setup.server.update import needs_update, rollback_instructions
 
@@ -88,7 +89,7 @@ def _apply_and_check(steps: list[Step], config: Config) -> bool:
         is_healthy = _passes("doctor")
         is_intact = not is_update or _passes("audit")
     finally:
-        if is_update and not needs_update(data):  # the conversion has begun
+        if is_update and not needs_update(data):  # the new version has begun to convert the data
             typer.echo(f"\n{rollback_instructions(data)}", nl=False)
     if fault:
         typer.secho(f"\n{config.http.url()} cannot be opened from here: {fault}", fg="red", bold=True)
@@ -97,6 +98,7 @@ def _apply_and_check(steps: list[Step], config: Config) -> bool:
 
 
 def _passes(*command: str) -> bool:
+    """Run a `veltrix` subcommand with the system's configuration, and return whether it succeeded."""
     from veltrix.config.model import SYSTEM_FILE
     from veltrix.ops.setup.server.plan import PROGRAM
 

@@ -178,7 +178,7 @@ def test(
     if as_json:
         print_json(response)
     else:
-        # `order` is the id of the task that asks the notification service to send the mail.
+        # `order` is the number of the admin action that asks the notification service to send the mail.
         print_text(f"Requested ({response['order']}); the mail is sent within seconds.")
 
 

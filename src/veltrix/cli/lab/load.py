@@ -164,12 +164,10 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
         tolerate_unanswered=tolerate_unanswered,
         json=as_json,
     )
-    browser_args = _without_none(
+    extra = _without_none(
         payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy
     )
-    raise typer.Exit(
-        _run_browsers(options, browser_args, mix or []) if browsers else _run_api(options, browser_args)
-    )
+    raise typer.Exit(_run_browsers(options, extra, mix or []) if browsers else _run_api(options, extra))
 
 
 def _target_options(urls: list[str], patience_s: float | None) -> dict[str, Any]:

@@ -103,9 +103,8 @@ def forecast(
         raise Failure(
             "there is nothing to keep", "give --tls, --cache, --bandwidth or --payments-per-s", ExitCode.USAGE
         )
-    previous_handler = signal.signal(
-        signal.SIGTERM, signal.default_int_handler
-    )  # treat SIGTERM like Ctrl-C, so that the temporary platform is stopped too
+    # Treat SIGTERM like Ctrl-C, so that the temporary platform used for measuring is stopped too.
+    previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         return run_on_fast_loop(
             _run_prediction(config, options, rehearsal_dir, calibrate=calibrate, keep=keep)

@@ -1,7 +1,7 @@
 """Prints the capacity prediction of `veltrix plan`: a verdict, a table, the effect of a crash, and advice.
 
 A prediction `holds` if the deployment copes with the sale. Its `trouble` is the limit that is exceeded, if
-any, and its `changes` are suggested improvements. A draw is a lottery that replaces first come, first served.
+any, and its `changes` are suggested improvements. A draw allocates the seats at random, not by arrival.
 """
 
 from __future__ import annotations

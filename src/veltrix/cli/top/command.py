@@ -110,9 +110,9 @@ def _cluster_urls(directory: Path) -> dict[str, str]:
             "name the directory of `veltrix cluster up`, or the URLs of the processes",
             ExitCode.USAGE,
         ) from error
-    ports = {Kind.REGISTRATION: "http"}
+    port_names = {Kind.REGISTRATION: "http"}
     return {
-        f"http://{node.endpoint(ports.get(node.kind, 'operations'))}": node.name
+        f"http://{node.endpoint(port_names.get(node.kind, 'operations'))}": node.name
         for node in plan.nodes_of(*SERVICES)
     }
 

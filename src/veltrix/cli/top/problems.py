@@ -35,7 +35,8 @@ def problems(scrapes: Sequence[Scrape], partitions: Sequence[Mapping[str, Any]])
     )
     reports += [(diagnosis, []) for diagnosis in cluster_wide]
     for diagnosis, reporters in reports:
-        key = diagnosis.subject, diagnosis.remedy  # processes differ in the details of an outage
+        # The key omits the problem's text, because processes describe the same outage differently.
+        key = diagnosis.subject, diagnosis.remedy
         row = {"problem": diagnosis.problem, "remedy": diagnosis.remedy, "processes": []}
         rows.setdefault(key, row)["processes"] += reporters
     return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in rows.values()]

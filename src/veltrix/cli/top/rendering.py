@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _STATE_STYLES: Final = {"ready": "green", "not ready": "yellow", "gone": "bold red"}
 HIGHLIGHT_AFTER_S: Final = 1.0
-"""Waiting commands and due work are pointed out from this age on."""
+"""The age at which waiting commands are highlighted, and due work is listed."""
 PARTITIONS_SHOWN: Final = 16
 REPORTERS_SHOWN: Final = 2
 """If more processes report a problem, their number is shown instead of their names."""

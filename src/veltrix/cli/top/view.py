@@ -170,6 +170,7 @@ def _delta(before: Scrape, current: Scrape, metric: str, **labels: str) -> float
 
 
 def _rate(comparable: Sequence[tuple[Scrape, Scrape]], metric: str, labels: dict[str, str]) -> float | None:
+    """Return a counter's increase per second over all processes, or None if no process reports it."""
     rates = [
         _delta(before, current, metric, **labels) / (current.at_s - before.at_s)
         for before, current in comparable
@@ -309,6 +310,7 @@ def _busiest_events(scrapes: Sequence[Scrape]) -> list[dict[str, Any]]:
 
 
 def _notices(scrapes: Sequence[Scrape]) -> dict[str, float]:
+    """Return the number of notices by status, and under `oldest_pending_s` the oldest pending one's age."""
     counts: dict[str, float] = {}
     for scrape in scrapes:
         if scrape.error:

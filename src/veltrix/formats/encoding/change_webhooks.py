@@ -232,7 +232,7 @@ def _refund_changes(numbered_fact: NumberedFact, account: Account) -> Iterator[F
 def encode_fact_change(
     numbered_fact: NumberedFact, position: int, base_url: str, id_ranges: IdRanges
 ) -> bytes:
-    """Encode the webhook body for the change at the 1-based `position` in `changes_of(numbered)`."""
+    """Encode the webhook body for the change at the 1-based `position` in `changes_of(numbered_fact)`."""
     change = changes_of(numbered_fact)[position - 1]
     fact = public_fact(numbered_fact, base_url, id_ranges)
     registration = numbered_fact.fact.registration

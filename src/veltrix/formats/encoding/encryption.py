@@ -40,15 +40,18 @@ class DecryptionError(ValueError):
 
 
 class Attendee(msgspec.Struct, omit_defaults=True):
-    """The attendee of a seat, if different from the contact."""
+    """The attendee of a ticket, if different from the contact."""
 
     name: str
     email: str | None = None
 
 
 class Consent(msgspec.Struct, omit_defaults=True):
-    """What the person agreed to. Without `time`, it was given when the command was decided. `withdrawn` is
-    the time of its withdrawal."""
+    """What the person agreed to.
+
+    `time` is when the consent was given; None means the time at which the command was decided. `withdrawn` is
+    when the consent was withdrawn.
+    """
 
     key: str
     version: str
@@ -76,14 +79,7 @@ class DateBefore(msgspec.Struct):
 
 
 class Person(msgspec.Struct, omit_defaults=True):
-    """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat.
-
-    `quiet`: send no confirmation mail. `listed`: one mail for the whole booking is sent instead.
-    `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
-    attendee. After a rebooking, `instead_of` is the original occurrence and `entry` the calendar entry that
-    moves to this one. `decline_note` is what the organizer wrote when declining the application.
-    `combined` is the hash of a mailbox that was beyond its limit, and got a combined mail instead.
-    """
+    """The personal data of a command. `attendees` and `ticket_answers` have an entry for each ticket."""
 
     name: str
     email: str
@@ -94,12 +90,19 @@ class Person(msgspec.Struct, omit_defaults=True):
     metadata: dict[str, str] = {}
     consents: list[Consent] = []
     quiet: bool = False
+    """Whether no confirmation mail is sent."""
     listed: bool = False
+    """Whether one mail for the whole booking replaces this registration's confirmation."""
     entry: EntryBefore | None = None
+    """After a rebooking, the calendar entry that moves to this occurrence."""
     of_contact: bool = False
+    """Whether the registration's contact, and not the attendee, transferred the ticket to this person."""
     instead_of: DateBefore | None = None
+    """After a rebooking, the original occurrence."""
     decline_note: str = ""
+    """What the organizer wrote when declining the application."""
     combined: str = ""
+    """The hash of the person's mailbox, if the mailbox was over its limit and got a combined mail instead."""
     metadata_authors: dict[str, Actor] = {}
     """Who wrote each key of `metadata`. Keys from before 1.2.0 have no author."""
 
@@ -135,8 +138,7 @@ _decoder = msgspec.json.Decoder(Person)
 def encrypt_person(
     person: Person, key: bytes, nonce: bytes, event: str, command: str, key_id: str, form_version: int
 ) -> EncryptedPayload:
-    """Encrypt the personal data of a command. Each key is used only once, and the nonce is random
-    nevertheless."""
+    """Encrypt the personal data of a command. The nonce is random, although each key is used only once."""
     return encrypt_content(_encoder.encode(person), key, nonce, event, command, key_id, form_version)
 
 
@@ -151,8 +153,7 @@ def encrypt_content(
 
 
 def decrypt_payload(payload: EncryptedPayload, event: str, key: bytes | None) -> Person | None:
-    """Decrypt personal data; None if its key is gone because the person was erased. Raises
-    `DecryptionError`."""
+    """Decrypt personal data. Return None if the key was destroyed by an erasure. Raises `DecryptionError`."""
     plaintext = decrypt_content(payload, event, key)
     try:
         return None if plaintext is None else _decoder.decode(plaintext)
@@ -188,8 +189,7 @@ def _fold(text: str) -> str:
 
 
 class KeyedHashes:
-    """The hashes of one event under its key: for people, access codes and requests. It also encrypts the
-    texts of access codes.
+    """Computes an event's keyed hashes of people, access codes and requests, and encrypts access codes.
 
     Creating an HMAC takes four times as long as using it, so one is prepared for each purpose and copied.
     """
@@ -219,7 +219,7 @@ class KeyedHashes:
 
     def access_codes(self, code: str) -> list[str]:
         """All possible hashes of an entered code, the most likely first."""
-        entered_spellings = (*code_spellings(code), _fold(code.strip()))  # `_fold`: as in release 0.1
+        entered_spellings = (*code_spellings(code), _fold(code.strip()))  # release 0.1 used `_fold`
         spellings = dict.fromkeys((*entered_spellings, *code_variants(entered_spellings[0])))
         return [_hash(self._code, spelling.encode()) for spelling in spellings]
 

@@ -3,8 +3,12 @@
 The file's key and id are derived from the answer, which is stored only in a person's encrypted data. So
 whatever moves or destroys that data does the same to the file's key.
 
-Uploaders get a token, `upload_…/consent.pdf`, of which the answer is a hash. Responses, pages and exports
-show `file_ID/consent.pdf` instead, which can neither decrypt the file nor attach it to another registration.
+A file is referred to in three forms, each a hash of the one before:
+
+- `upload_…/consent.pdf` is the token that the uploader gets.
+- `filekey_…/consent.pdf` is the stored answer.
+- `file_ID/consent.pdf` is what responses, pages and exports show. This form can neither decrypt the file nor
+  attach it to another registration.
 """
 
 from __future__ import annotations

@@ -25,5 +25,7 @@ IdRanges: TypeAlias = Sequence[IdRange]
 
 
 def id_suffix(ranges: IdRanges, partition: int, seq: int) -> str:
-    """Return the end of the ids that derive from a fact. It is empty before the first restore."""
-    return next((f"-{each.code}" for each in reversed(ranges) if seq > each.last_seqs[partition]), "")
+    """Return the suffix of the ids derived from the fact `seq`, or "" if the fact predates all restores."""
+    return next(
+        (f"-{id_range.code}" for id_range in reversed(ranges) if seq > id_range.last_seqs[partition]), ""
+    )

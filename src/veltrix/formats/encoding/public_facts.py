@@ -87,7 +87,7 @@ class PublicEntry(msgspec.Struct):
     """A registration's entry in its event's draw."""
 
     id: str
-    # Whether the entry is on the list from which the draw (a ticket lottery) picks its winners.
+    # Whether the entry is on the list from which the draw picks its winners.
     listed: bool
     # The drawn rank, from 1, if the entry has one.
     place: int | None

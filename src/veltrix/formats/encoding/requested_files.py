@@ -36,6 +36,7 @@ class RequestedFile(NamedTuple):
     question: Question
     answer: str
     person: str
+    """The name of the attendee or contact whom the question is about."""
     ticket_number: int | None
     guest_ticket_number: int | None
 

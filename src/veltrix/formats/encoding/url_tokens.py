@@ -13,6 +13,7 @@ _T = TypeVar("_T")
 
 
 def encrypt_token(value: object, key: bytes, nonce: bytes, owner: str, purpose: str) -> str:
+    """Encrypt a value as URL-safe text, which decrypts only with the same `owner` and `purpose`."""
     ciphertext = encrypt_secret(msgspec.msgpack.encode(value), key, nonce, owner, purpose)
     return base64.urlsafe_b64encode(ciphertext).decode().rstrip("=")
 

@@ -179,7 +179,7 @@ def _command_decoder(kind: str, command: type[Command]) -> msgspec.json.Decoder[
         for field in msgspec.structs.fields(_CommandOut)
         if field.required
     ]
-    fields += [("version", int | None, None), ("ticket_number", int | None, None)]  # only present if set
+    fields += [("version", int | None, None), ("ticket_number", int | None, None)]  # optional in the JSON
     return msgspec.json.Decoder(msgspec.defstruct(f"_{kind}", fields, rename={"ticket_number": "seat"}))
 
 
@@ -263,7 +263,7 @@ _KIND_BY_PREFIX: Final = {f'{{"v":{COMMAND_VERSION},"kind":"{kind}'.encode(): ki
 _KIND_OFFSET: Final = len(f'{{"v":{COMMAND_VERSION},"kind":"')
 _is_command_id = re.compile(COMMAND + "[0-9a-f]{32}").fullmatch
 _BACKSLASH: Final = ord("\\")
-"""A number, because searching for `bytes` of length 1 takes ten times as long."""
+"""The backslash as an integer, because searching for a `bytes` of length 1 takes ten times as long."""
 _has_nul = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000").search
 _fact_decoder = msgspec.json.Decoder(_CloudEvent)
 _spec_decoder = msgspec.json.Decoder(EventSpec)

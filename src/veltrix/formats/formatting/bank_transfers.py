@@ -1,4 +1,4 @@
-"""Words the instructions for paying by bank transfer, for pages and mails."""
+"""Builds the instructions for paying by bank transfer, for pages and mails."""
 
 from __future__ import annotations
 

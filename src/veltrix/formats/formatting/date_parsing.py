@@ -178,6 +178,7 @@ def _has_two_readings(parts: _DateParts) -> bool:
 
 
 def _parse_cell(text: str) -> date | _DateParts | None:
+    """Return the cell's date, its parts if the order or the century may still be open, or None."""
     text = _TRAILING_TIME.sub("", plain_text(text).rstrip("."))
     text = re.sub(r"(?<=[./]) (?=\d)", "", text)  # 24. 12. 1990
     if match := _CJK_DATE.match(text):

@@ -1,7 +1,7 @@
-"""Detects typos in the domains of well-known mail providers: `gmial.com` probably means `gmail.com`. The
-page's script does the same in the browser (`assets/address.js`).
+"""Detects typos in the domains of well-known mail providers: `gmial.com` probably means `gmail.com`.
 
-The result is only a suggestion and never a validation error, because any domain may exist.
+The result is only a suggestion and never a validation error, because any domain may exist. The page's script
+does the same in the browser (`assets/address.js`).
 """
 
 from __future__ import annotations

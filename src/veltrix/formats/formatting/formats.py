@@ -34,7 +34,7 @@ def language_of(*tags: str, among: Sequence[str] = LANGUAGES) -> str:
 def offered_languages(
     organizer_languages: tuple[str, ...], event_languages: tuple[str, ...] = ()
 ) -> tuple[str, ...]:
-    """Return the supported languages that the event has chosen for its pages, or else the organizer."""
+    """Return the supported languages chosen for the event's pages, or else those of the organizer."""
     for chosen in (event_languages, organizer_languages):
         if offered := tuple(language for language in LANGUAGES if language in chosen):
             return offered
@@ -236,7 +236,7 @@ def format_event_span(spec: EventSpec, language: str) -> str:
 
 
 def abandoned_text(time: str, language: str) -> str:
-    """Mark a formatted time as the old one."""
+    """Label a formatted time as one that was planned but no longer applies."""
     return str(texts(language, "formats")["abandoned"].format(time=time))
 
 

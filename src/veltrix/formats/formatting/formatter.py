@@ -1,6 +1,7 @@
 """Formats dates, deadlines and money in everyday language, for all pages and mails.
 
-Documents such as invoices need full dates and take them from `formats`.
+Documents such as invoices need full dates and take them from `formats`. An `UnknownTime` stands for the
+time of a postponed event, and is shown as the originally planned time with a label.
 """
 
 from __future__ import annotations

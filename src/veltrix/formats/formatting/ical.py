@@ -59,6 +59,7 @@ def build_calendar_entry(
 
 
 def postponement_label(spec: EventSpec, locale: str) -> str:
+    """Return the text that marks the calendar entry of a postponed event, or "" for other events."""
     return postponed_text(language_of(locale)) if spec.postponed_ms else ""
 
 

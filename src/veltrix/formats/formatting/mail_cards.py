@@ -1,4 +1,7 @@
-"""Builds the summary box (card) with which mails show an event, or several dates of a series."""
+"""Builds the summary box (card) with which mails show an event, or several dates of a series.
+
+A date is an occurrence of a series, or one day of an event that has several days.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +78,7 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
 
 
 def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
-    """The card of an event with the list of its days. It is hashable."""
+    """The card of an event with the list of its days. The lists are tuples, so the card is hashable."""
     if not spec.has_date():
         return event_card(spec, locale, fmt)
     card = dates_card([(spec.on_day(day), "") for day in spec.scheduled_days()], fmt)
@@ -103,8 +106,8 @@ def dates_card(
     titles = dict.fromkeys(card.title for card in cards)
     venues = {card.venue for card in cards}
     shared = first._replace(title=", ".join(titles), date_count=len(cards))
-    slots = {_weekly_slot(other) for other, _ in dates}
-    if len(titles) == len(venues) == len(slots) == 1 and None not in slots and not any(details):
+    weekly_times = {_weekday_and_hours(other) for other, _ in dates}
+    if len(titles) == len(venues) == len(weekly_times) == 1 and None not in weekly_times and not any(details):
         hours = _with_zone(
             fmt.hours(spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone),
             spec,
@@ -146,7 +149,7 @@ def _start(spec: EventSpec) -> datetime:
     return local_datetime(spec.planned_start_ms(), spec.time_zone)
 
 
-def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
+def _weekday_and_hours(spec: EventSpec) -> tuple[object, ...] | None:
     """Return a key that is equal for dates with the same weekday and hours, or None for a multi-day date."""
     start = _start(spec)
     end = local_datetime(spec.planned_end_ms(), spec.time_zone)

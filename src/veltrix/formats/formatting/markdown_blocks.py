@@ -197,6 +197,7 @@ class _Parser:
 
 
 def _continues(items: ItemList, marker: Marker) -> bool:
+    """Whether an item with this marker belongs to the list, as a further bullet or as the next number."""
     first = items.items[0].marker
     if first.number is None or marker.number is None:
         return first.number is marker.number

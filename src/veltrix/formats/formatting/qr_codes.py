@@ -29,7 +29,7 @@ ERROR_CORRECTION_LEVEL: Final = "m"
 MASK: Final = 4
 ALPHABET: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ $%*+-./:"  # ISO/IEC 18004, table 5
 QUIET_MODULES: Final = 4  # the white border on each side
-MODULE_PIXELS: Final = 4  # then two modules are one byte of the picture
+MODULE_PIXELS: Final = 4  # so that two modules fill one byte of the one-bit image
 PNG_SIGNATURE: Final = b"\x89PNG\r\n\x1a\n"
 
 _ALPHANUMERIC: Final = re.compile(f"[{re.escape(ALPHABET)}]+")
@@ -46,14 +46,17 @@ _TERMINATOR_BITS: Final = 4
 _MODE_BITS: Final = 4
 _TIMING_COLUMN: Final = 6  # the column that has no data
 _FORMAT_ROW: Final = 8  # segno wrongly counts one data module to this row's format information
-_GF_POLYNOMIAL: Final = 0x11D  # x^8 + x^4 + x^3 + x^2 + 1, which makes the field of the error correction
+_GF_POLYNOMIAL: Final = 0x11D  # x^8 + x^4 + x^3 + x^2 + 1, which defines GF(256) for error correction
 _DATA_MODULE_TYPES: Final = frozenset({consts.TYPE_DATA_DARK, consts.TYPE_DATA_LIGHT})
 _PNG_FILTER_UP: Final = 2  # the filter "Up" of a row of pixels
 
 
 class Blocks(NamedTuple):
-    """How the codewords of a version are divided: the number for error correction in each block, and the data
-    codewords of the blocks."""
+    """How the codewords of a version are divided into blocks.
+
+    `correction` is the number of error correction codewords in every block, and `data` has each block's
+    number of data codewords.
+    """
 
     correction: int
     data: tuple[int, ...]
@@ -222,7 +225,7 @@ _BYTE_MODE: Final = _Mode(0b0100, (8, 16))
 
 
 def _encode(text: str) -> tuple[_Mode, int, int, int]:
-    """The mode, the number of characters, their bits, and the number of bits."""
+    """Return the mode, the character count, the encoded text as an integer, and its length in bits."""
     data = text.encode()
     if not _ALPHANUMERIC.fullmatch(text):
         return _BYTE_MODE, len(data), int.from_bytes(data), 8 * len(data)
@@ -340,11 +343,11 @@ class _Layout(NamedTuple):
 def _layout(version: int) -> _Layout:
     code = _encode_with_segno("a", version)
     side = len(code.matrix)
-    places = list(_data_modules(code))
-    mask = "".join(str(1 - (row // 2 + column // 3) % 2) for row, column in places)  # formula of `MASK`
-    targets = [8 * _row_octets(side) * row + column for row, column in places]
+    positions = list(_data_modules(code))
+    mask = "".join(str(1 - (row // 2 + column // 3) % 2) for row, column in positions)  # formula of `MASK`
+    targets = [8 * _row_octets(side) * row + column for row, column in positions]
     digits = _digits_of(code.matrix)
-    return _Layout(side, digits, len(places), int(mask, 2), [*_runs(targets, 0), *_runs(targets, 1)])
+    return _Layout(side, digits, len(positions), int(mask, 2), [*_runs(targets, 0), *_runs(targets, 1)])
 
 
 def _data_modules(code: segno.QRCode) -> Iterator[tuple[int, int]]:

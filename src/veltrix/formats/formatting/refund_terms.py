@@ -72,7 +72,11 @@ def regular_terms(
     after_ms: int = 0,
     last_ms: int = limits.CLOCK_MAX_MS,
 ) -> str:
-    """Describe the steps between `after_ms` and `last_ms`, and name the items if their terms differ."""
+    """Describe the refund steps that end after `after_ms`, with their deadlines capped at `last_ms`.
+
+    If the order's items have different terms, the text names the items. `ticket` is a ticket's number, and
+    limits the text to that ticket and its add-ons.
+    """
 
     def terms_of(item: Ticket | None) -> str:
         steps = [step for step in usable_terms(spec, registration, item) if after_ms < step.until_ms]
@@ -95,7 +99,7 @@ def regular_terms(
 
 
 def offer_deadline(offer: FullRefund, deadline: str, language: str) -> str:
-    """Add to the formatted deadline of an automatic offer that an earlier start would end the offer."""
+    """Return the formatted `deadline` of a full refund, with a caveat if an earlier start could end it."""
     if offer.earliest_end_ms == offer.until_ms:
         return deadline
     return str(texts(language, "formats")["or_until_start"].format(deadline=deadline))

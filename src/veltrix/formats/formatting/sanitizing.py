@@ -84,7 +84,9 @@ _DIRECTION_MARKS: Final = "\u061c\u200e\u200f"
 
 def sanitize_line(text: str, *, hyphens: bool = False) -> str:
     """Sanitize a single line: line ends and tabs become spaces, and surrounding spaces are removed.
-    `hyphens`: see `sanitize_multiline`."""
+
+    `hyphens` keeps soft hyphens.
+    """
     if text.isascii() and text.isprintable():  # fast path, independent of Python's Unicode tables
         return text.strip()
     if _INVISIBLE_OR_BREAK.search(text):
@@ -269,9 +271,8 @@ def _balanced_bidi_positions(text: str) -> frozenset[int]:
             open_controls.append((match.start(), char))
             open_isolates += _BIDI_CLOSER_BY_OPENER[char] == _POP_ISOLATE
         elif char == _POP_ISOLATE and open_isolates:
-            while (
-                _BIDI_CLOSER_BY_OPENER[open_controls[-1][1]] != char
-            ):  # it also closes everything opened inside
+            # Closing an isolate also closes everything that was opened inside it.
+            while _BIDI_CLOSER_BY_OPENER[open_controls[-1][1]] != char:
                 open_controls.pop()
             positions += open_controls.pop()[0], match.start()
             open_isolates -= 1

@@ -25,7 +25,7 @@ def reserved_seats_label(keys: Iterable[str], language: str) -> str:
 
 
 def row_label(section: str, row: str, count: int, seats: str, language: str) -> str:
-    """Names `count` seats of a row or a table. `seats` lists their numbers."""
+    """Label `count` seats of a row or a table. `seats` lists their numbers."""
     text = texts(language, "formats")["table_seats" if row.startswith(TABLE_MARK) else "row_seats"]
     label: str = text.format(row=row.removeprefix(TABLE_MARK), count=count, seats=seats)
     return f"{section} · {label}" if section else label
@@ -34,9 +34,9 @@ def row_label(section: str, row: str, count: int, seats: str, language: str) -> 
 def ticket_seats_label(spec: EventSpec, keys: Iterable[str], language: str) -> str:
     """Label the seats of tickets, including the companion seats that come with wheelchair spaces."""
     hall = hall_of(spec)
-    named = list(keys)
-    companions = [hall.companion_of(hall.seats[key]) for key in named if hall and key in hall.seats]
-    return reserved_seats_label(named + [seat.key for seat in companions if seat], language)
+    seat_keys = list(keys)
+    companions = [hall.companion_of(hall.seats[key]) for key in seat_keys if hall and key in hall.seats]
+    return reserved_seats_label(seat_keys + [seat.key for seat in companions if seat], language)
 
 
 @lru_cache(maxsize=limits.SEAT_LISTS_CACHED)

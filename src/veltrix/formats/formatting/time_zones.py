@@ -1,5 +1,4 @@
-"""Resolves an entered time zone to its IANA name; `America/New York`, `europe/berlin` and `Berlin` all
-work."""
+"""Resolves an entered time zone, such as `America/New York` or `Berlin`, to its IANA name."""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""Spells names in ASCII as passports do. `anyascii` goes letter by letter, so the rules of Greek (ELOT 743)
-and Bulgarian (the Transliteration Act) that differ from it come first."""
+"""Spells names in ASCII as passports do.
+
+The library `anyascii` converts letter by letter. The official rules for Greek (ELOT 743) and Bulgarian (the
+Transliteration Act) differ from that in some cases, which are therefore converted first.
+"""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from veltrix.domain.statement import unpaid_minor
 from veltrix.formats.texts import texts
 
 ONLINE_POOL: Final = "online"
-"""The key of the seats for a hybrid event's online guests."""
+"""The key of the pool for a hybrid event's online guests."""
 _ONLINE: Final = re.compile(
     r"(?:(?:also|auch|aussi|only|nur) )?(?:online|en ligne|web(?:inar|inaire|cast)|live[- ]?stream)"
     r"(?:[- ](?:only|event|meeting|course|kurs|seminar|veranstaltung)| (?:via|on|per|über|sur) .+)?",
@@ -87,9 +87,7 @@ def attendance_with(venue: Text | None, join_url: str | None) -> Attendance:
 
 
 def place_or_online(place: str, spec: EventSpec, language: str) -> str:
-    """Return the place, adding that the event is online if it has a join link and the venue does not say
-    so.
-    """
+    """Return the place, and add "online" if the event has a join link but its venue is a physical one."""
     if spec.join_url is None or _attendance_at(spec.venue) is not Attendance.IN_PERSON:
         return place
     return str(texts(language, "pages")["place_or_online" if place else "place_online"].format(place=place))

@@ -40,6 +40,7 @@ class _Entry:
     section: Section
     title_stems: str
     stems: str
+    """The title and the section's text, as `_stems` returns them."""
 
 
 def words_of(query: str) -> list[str]:

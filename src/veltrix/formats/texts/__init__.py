@@ -79,7 +79,7 @@ def as_message_template(text: str, **values: str) -> str:
 @cache
 def texts(language: str, part: str) -> Mapping[str, Any]:
     """The texts of a part. English replaces each translation that is missing, outdated or not usable."""
-    if language not in LANGUAGES:  # it has a region
+    if language not in LANGUAGES:  # such as a tag with a region, "de-CH"
         return texts(best_tag((language,), LANGUAGES) or DEFAULT, part)
     translations = dict(_translations(language, part))
     tree: dict[str, Any] = {}

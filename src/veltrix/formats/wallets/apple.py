@@ -1,5 +1,8 @@
-"""Builds wallet passes for Apple Wallet. A .pkpass file is a ZIP archive with the ticket as JSON, icons, a
-manifest of their hashes, and a PKCS #7 signature of the manifest."""
+"""Builds wallet passes for Apple Wallet.
+
+A .pkpass file is a ZIP archive with the ticket as JSON, icons, a manifest of their hashes, and a PKCS #7
+signature of the manifest.
+"""
 
 from __future__ import annotations
 
