@@ -38,7 +38,7 @@ from veltrix.foundation.commands.code_lookup import AccessCodeLookup, resolve_co
 from veltrix.foundation.commands.event_cache import REGISTER_ROUTE, CachedEvent, EventCache
 from veltrix.foundation.commands.feature_interfaces import InvitationVerifier, OnlineSales, SeriesReader
 from veltrix.foundation.commands.gateway import DecidedCommand
-from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry, Stage
+from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.foundation.records.answer_files import AnswerFileStore
@@ -308,13 +308,7 @@ class RegisterHandler:
 
         A form is admitted that way because only its body tells whether it places an order.
         """
-        intake = self._submitter.gateway.intake
-        intake.other_requests -= 1  # otherwise orders would give way to this request while it waits
-        try:
-            await intake.wait_to_be_read(Stage.ORDER, REGISTER_ROUTE, event_id)
-            await intake.wait_for_turn(event_id)
-        finally:
-            intake.other_requests += 1
+        await self._submitter.gateway.intake.requeue_as_order(REGISTER_ROUTE, event_id)
 
     async def prepare_order(
         self,

@@ -240,6 +240,15 @@ class Intake:
         """Wait until this registration may start, and set `queue_entry.number`."""
         return self._start_queue.wait(event, queue_entry)
 
+    async def requeue_as_order(self, route: str, event: str) -> None:
+        """Let a running request wait in both queues for registrations, without counting as running."""
+        self.other_requests -= 1
+        try:
+            await self.wait_to_be_read(Stage.ORDER, route, event)
+            await self.wait_for_turn(event)
+        finally:
+            self.other_requests += 1
+
     def _starts_per_step(self) -> int:
         return _REDUCED_STARTS_PER_STEP if self.other_requests else _STARTS_PER_STEP
 

@@ -29,7 +29,8 @@ class KeyReserve:
         self._block_size = block
         self._low_watermark = low
         self._keys: deque[tuple[str, bytes]] = deque()
-        self._filled = asyncio.Event()
+        self._requests: deque[asyncio.Future[tuple[str, bytes]]] = deque()
+        self._callers_waiting = 0  # includes callers that have their key, but have not resumed yet
         self._refilling: asyncio.Task[None] | None = None
 
     def __len__(self) -> int:
@@ -66,16 +67,32 @@ class KeyReserve:
         return self._keys.popleft() if self._keys else None
 
     async def take(self) -> tuple[str, bytes]:
-        """Take an (id, key) pair, waiting up to 5 s for a refill. Raises `Problem` unavailable."""
-        if key := self._take_now():
+        """Take an (id, key) pair, waiting up to 5 s for a refill. Raises `Problem` unavailable.
+
+        Callers continue in order of arrival, so that no registration overtakes another here.
+        """
+        if not self._callers_waiting and (key := self._take_now()):
             return key
-        with suppress(TimeoutError):
+        loop = asyncio.get_running_loop()
+        request: asyncio.Future[tuple[str, bytes]] = loop.create_future()
+        self._requests.append(request)
+        loop.call_soon(self._serve_requests)
+        self._callers_waiting += 1
+        try:
             async with asyncio.timeout(_WAIT_MAX_S):
-                while not (key := self._take_now()):
-                    self._filled.clear()
-                    await self._filled.wait()
-                return key
-        raise Problem("unavailable").retry_after(1)
+                return await request
+        except TimeoutError:
+            raise Problem("unavailable").retry_after(1) from None
+        finally:
+            self._callers_waiting -= 1
+
+    def _serve_requests(self) -> None:
+        while self._requests:
+            if not self._requests[0].done():  # otherwise its caller has given up
+                if (key := self._take_now()) is None:
+                    return
+                self._requests[0].set_result(key)
+            self._requests.popleft()
 
     def _refill(self) -> None:
         if self._refilling is None or self._refilling.done():
@@ -93,4 +110,4 @@ class KeyReserve:
                 await asyncio.sleep(failure_log.record_failure(error, left=len(self._keys)))
             else:
                 failure_log.record_success()
-                self._filled.set()
+                self._serve_requests()
