@@ -253,7 +253,7 @@ class Costs:
 class Recovery:
     """The longest pause of a cluster after losing a process or a node, as `make rehearse` measures it.
 
-    The defaults are the published times of docs/operators/recovery.md.
+    The defaults were measured on slow cores without early failover. docs/operators/recovery.md states them.
     """
 
     process_s: float = 5.3

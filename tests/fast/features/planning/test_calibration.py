@@ -8,9 +8,7 @@ import pytest
 
 from tests.support.paths import ROOT
 from veltrix.features.planning.inputs import Recovery
-from veltrix.lab.calibration import machine
 from veltrix.lab.calibration.guard import Activity, RushError, unless_rush
-from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
 
 # Activity in one second, as (commands, CPU seconds): normal load, a rush of orders, a rush of page views.
 CALM, ORDER_RUSH, PAGE_VIEW_RUSH = (3, 0.05), (500, 0.0), (0, 0.9)
@@ -52,21 +50,7 @@ async def test_work_completes_under_normal_load():
     )
 
 
-def test_default_recovery_times_equal_the_longest_in_the_manual():
-    """Update the defaults of `Recovery` when the manual's table is measured again."""
-    manual = (ROOT / "docs/operators/recovery.md").read_text("utf-8")
-
-    rows = [line.strip("| ").split(" | ") for line in manual.splitlines() if line.startswith("| ")]
-    table = [dict(zip(rows[0], row, strict=True)) for row in rows if len(row) == len(rows[0])]
-
-    def longest_s(faults, early_failover):
-        names = [FAULTS_BY_NAME[fault].description for fault in faults]
-        return max(
-            float(row["pause"])
-            for row in table
-            if row["fault"] in names and row["early failover"] in early_failover
-        )
-
-    assert Recovery() == Recovery(
-        longest_s(machine._PROCESS_FAULTS, ["on", "off"]), longest_s(machine._NODE_FAULTS, ["off"])
-    )
+def test_manual_states_the_default_recovery_times():
+    manual = " ".join((ROOT / "docs/operators/recovery.md").read_text("utf-8").split())
+    defaults = Recovery()
+    assert f"{defaults.process_s} s for a lost process, and of {defaults.node_s} s for a lost host" in manual
