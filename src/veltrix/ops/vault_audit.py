@@ -187,8 +187,10 @@ class VaultAudit:
         return report
 
     async def recoverable_keys(self, backup: Vault, today: str, invoice_years: int) -> dict[str, bytes]:
-        """The keys in a backup that decrypt lost invoices which must still be retained on the ISO date
-        `today`. No other key is read from the backup."""
+        """Return the backup's keys for unreadable invoices that must still be retained on `today` (ISO 8601).
+
+        No other key is read from the backup.
+        """
         events = await self.events()
         unreadable = await self._find_unreadable(self._payloads(events), VaultReport())
         erased_keys = await self._erased_keys(events, unreadable)

@@ -60,9 +60,8 @@ async def replace_hash_keys(config: Config) -> None:
     async with AsyncExitStack() as stack:
         vault = await _open_vault(config, stack, write=True)
         events = await (await _open_audit(config, stack, vault)).events()
-        await vault.recover(
-            {event.hash_key: os.urandom(KEY_BYTES) for event in events}
-        )  # keeps existing keys
+        # `recover` keeps the keys that exist, so only the lost keys are replaced.
+        await vault.recover({event.hash_key: os.urandom(KEY_BYTES) for event in events})
 
 
 async def _open_audit(config: Config, stack: AsyncExitStack, vault: Vault) -> VaultAudit:

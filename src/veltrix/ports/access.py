@@ -36,7 +36,7 @@ class ApiKey:
     label: str = ""
     events: frozenset[str] = frozenset()
     sponsors: tuple[str, ...] = ()
-    """For a member's key, the `sponsors` of the session."""
+    """For a member's key, the ids of the owners whose sign-in links led to the member's session."""
 
     @property
     def is_member(self) -> bool:

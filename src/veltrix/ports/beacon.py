@@ -9,7 +9,7 @@ class Beacon(Protocol):
     """A randomness beacon, which publishes a signature for each numbered round through relay servers."""
 
     async def signature(self, round_number: int) -> str:
-        """Return the verified signature of exactly this round, in lower-case hex. A round has only one.
+        """Return the verified signature of exactly this round, in lower-case hex. It is unique.
 
         Tries once, for a bounded time. Raises `Unavailable` if the round has not appeared yet, or if nobody
         answers with a valid signature.
@@ -17,6 +17,8 @@ class Beacon(Protocol):
         ...
 
     async def latest_round(self) -> int:
-        """Return the newest round that a relay has, verified by its signature. Tries and fails like
-        `signature`."""
+        """Return the number of the newest round that a relay has, after verifying its signature.
+
+        Raises `Unavailable` if no relay answers with a valid signature.
+        """
         ...

@@ -11,31 +11,33 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True)
 class Branding:
-    """An organizer's name, logo and colour (`#3b3fb6`), and where people find them. Each may be empty.
-
-    `logo` is the path of an image of this size in pixels, and `picture` that of the image on an event's page;
-    `contact` is an e-mail address, and `address` a postal one; `imprint`, `privacy` and `terms` are URLs,
-    or the paths of texts that were typed in. `region` is a country code for the formats of dates and
-    numbers, and `languages` are those that the organizer has chosen to offer. `alias` replaces the
-    organizer's stored name in links.
-    """
+    """An organizer's name, look, addresses and legal links. Each field may be empty."""
 
     name: str = ""
     logo: str = ""
+    """The path of the logo image. Its size, like the picture's, is in pixels."""
     logo_width: int = 0
     logo_height: int = 0
     colour: str = ""
+    """A colour such as `#3b3fb6`."""
     contact: str = ""
+    """The organizer's e-mail address."""
     imprint: str = ""
+    """A URL, or the path of a text that the organizer typed in. The same holds for `privacy` and `terms`."""
     privacy: str = ""
     picture: str = ""
+    """The path of the image on an event's page."""
     picture_width: int = 0
     picture_height: int = 0
     address: str = ""
+    """The organizer's postal address."""
     terms: str = ""
     region: str = ""
+    """A country code that selects the formats of dates and numbers."""
     languages: tuple[str, ...] = ()
+    """The languages that the organizer has chosen to offer."""
     alias: str = ""
+    """The name that replaces the organizer's stored name in links."""
 
     def with_absolute_links(self, base_url: str) -> Branding:
         """Return a copy whose legal links are absolute URLs, as mails need."""
@@ -56,6 +58,5 @@ class Brandings(Protocol):
     """Finds brandings. Never raises an error: a page or a mail without branding is better than none."""
 
     async def find(self, organizer: str, event: str = "") -> Branding:
-        """Return the branding of an event, or of its organizer. A change is seen after
-        `limits.BRANDING_FRESH_S`."""
+        """Return the branding of an event, or of its organizer. It may be `limits.BRANDING_FRESH_S` old."""
         ...

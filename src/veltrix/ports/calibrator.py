@@ -1,4 +1,4 @@
-"""Measures what an on-sale costs on this machine, as `veltrix plan` does."""
+"""The interface for measuring the CPU and memory cost of a ticket sale here, as `veltrix plan` does."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Protocol
 
 class Calibrator(Protocol):
     async def calibrate(self) -> None:
-        """Measure at low priority and keep the result among the documents. Raises `PortError`.
+        """Measure at low priority and save the result in the document store. Raises `PortError`.
 
-        Cancelling it ends its processes.
+        Cancelling the call ends the processes that it started.
         """
         ...

@@ -18,10 +18,12 @@ from veltrix.ports.ledger import Term
 class Grant:
     """Sole ownership of a resource under a term, until `lost` is set.
 
-    `owner` is the member's name. `lost` may be set late or never (in a paused process), so writes are fenced
-    by the term. It is set when another member owns the resource, or to ask for an orderly hand-over: the
-    owner then finishes its current work and releases the grant. It is not set when the coordinator is
-    unreachable: an owner continues until it is fenced or sees a successor.
+    `owner` is the name of the owning process. `lost` is set when another process owns the resource, or to ask
+    for an orderly handover, in which the owner finishes its current work and releases the grant.
+
+    In a paused process, `lost` may be set late or never, so the ledger checks the term of each write. `lost`
+    is not set while the coordinator is unreachable: the owner continues until the ledger rejects its term, or
+    until it sees a successor.
     """
 
     resource: str
@@ -31,8 +33,7 @@ class Grant:
 
 
 class Coordinator(Protocol):
-    """Elects one owner for each resource among the processes that want it. A resource is e.g.
-    `partition/3`."""
+    """Elects one owner for each resource, such as `partition/3`, among the processes that want it."""
 
     @property
     def member(self) -> str:
@@ -49,15 +50,15 @@ class Coordinator(Protocol):
         ...
 
     async def release(self, grant: Grant) -> None:
-        """Release the grant, so that the next owner need not wait for the lease to expire; safe to call
-        twice.
-        """
+        """Release the grant, so that the next owner need not wait for the lease to expire. Idempotent."""
         ...
 
     async def verify(self, term: Term) -> None:
-        """Check that the next grants get greater terms than this one. A coordinator that was restored from an
-        older state continues after the term if it can; else this raises `TermsBehind` with the remedy,
-        because the ledger would fence its grants."""
+        """Ensure that future grants get greater terms than `term`, because the ledger rejects lower ones.
+
+        A coordinator that was restored from an older state skips ahead if it can, and otherwise raises
+        `TermsBehind` with the remedy.
+        """
         ...
 
     async def rules_known(self) -> int:

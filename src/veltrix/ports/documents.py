@@ -105,7 +105,7 @@ class Documents(Protocol):
         ...
 
     async def forget(self, organizer: str, about: str) -> int:
-        """Delete all documents about something; returns how many there were."""
+        """Delete the organizer's documents with this value of `about`, and return their number."""
         ...
 
     async def expire(self, now_ms: int, limit: int) -> int:

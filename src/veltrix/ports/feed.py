@@ -19,21 +19,21 @@ from veltrix.domain.outcomes import Decision
 
 @dataclass(slots=True)
 class Reply:
-    """A decision sent to the waiting request, with the fact that answers the command (None for a
-    duplicate)."""
+    """A decision, as it is sent to the waiting request."""
 
     decision: Decision
     own: NumberedFact | None
+    """The fact that answers the command, or None for a duplicate."""
 
 
 class Feed(Protocol):
     """Published facts, per partition in sequence."""
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
-        """Publish committed facts, and that all commands before `next_offset` are decided. Returns when all
-        are acknowledged.
+        """Publish committed facts, and announce that all commands before `next_offset` are decided.
 
-        After `Unavailable` none, some or all were published, and the caller publishes them again.
+        Returns when all facts are acknowledged. After `Unavailable`, any number of them may have been
+        published, and the caller publishes them again.
         """
         ...
 

@@ -8,8 +8,10 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """An account at a provider. Only `issuer` and `subject` identify it: `name`, a name or e-mail address for
-    people to read, may change or be somebody else's tomorrow."""
+    """An account at a provider, which is identified by `issuer` and `subject`.
+
+    `name` is a name or e-mail address for display only, because it may change or pass to somebody else.
+    """
 
     issuer: str
     subject: str

@@ -47,8 +47,10 @@ class Limits:
     background: bool = False
     warm_s: float = 0
     confined_to: tuple[str, ...] = ()
-    """If set, the task's module and those that load shared libraries. Where the system allows it, the task
-    can then open no file but installed Python code."""
+    """The names of the task's module and of the modules that load shared libraries.
+
+    If they are given and the system supports it, the task can open no files except installed Python code.
+    """
 
 
 class Isolation(Protocol):

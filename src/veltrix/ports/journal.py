@@ -139,8 +139,7 @@ class JournalStore(JournalWrites, Protocol):
         ...
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
-        """Return the registrations with a row of this order or with money of its buyer, by their first such
-        row."""
+        """Return the registrations that have a row for this order or paid by its buyer, earliest first."""
         ...
 
     async def events_since(self, organizer: str, month: str) -> set[str]:

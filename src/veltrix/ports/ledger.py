@@ -64,8 +64,8 @@ class EventRow:
 
     event: Event
     next_ticket_number: int
-    """The next ticket number."""
     code_uses: dict[str, int]
+    """The uses of each access code, by its hash. The event's other counters are stored here too."""
 
 
 @dataclass(slots=True)
@@ -119,9 +119,7 @@ class LoadedState:
     """The registration id for each (event id, ticket number)."""
 
     def fill_events(self) -> None:
-        """Copy registrations, people and ticket owners into their events' states, where `decide` reads
-        them.
-        """
+        """Copy registrations, people and ticket owners into their events' states, for `decide` to read."""
         events = self.events
         if not events:
             return
@@ -287,10 +285,13 @@ class Ledger(Protocol):
     ) -> list[DueItem]:
         """Return work that is due before `before_ms`, by time.
 
-        This is: holds of registrations and add-ons past their deadline whose full duration has also passed
-        since their commit, by the ledger's clock; open or closed events that ended; with `reminders` also
-        reminders of events that have not begun. With `outlasting` also holds with a later deadline whose
-        event has ended, each before its event.
+        The work consists of:
+
+        - holds of registrations and add-ons that are past their deadline, and whose full duration has also
+          passed since their commit, by the ledger's clock;
+        - open or closed events that have ended;
+        - with `reminders`, the reminders of events that have not begun;
+        - with `outlasting`, holds with a later deadline whose event has ended, each listed before its event.
         """
         ...
 
@@ -325,9 +326,12 @@ class Ledger(Protocol):
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
-        """Return up to `limit` decisions after `after_offset` and before `before_ms` (log time) that name
-        keys and are refused, duplicate, key reused or quarantined, in order. The keys may be in use
-        elsewhere."""
+        """Return the decisions that name encryption keys but did not accept their command, in order.
+
+        These commands were refused, duplicate, quarantined or reused an idempotency key. Their encryption
+        keys may still be in use elsewhere. The decisions follow `after_offset`, and precede the log time
+        `before_ms`.
+        """
         ...
 
     async def close(self) -> None:
@@ -340,9 +344,11 @@ class LedgerRows(Protocol):
     no owner, term, relay position or commit times."""
 
     def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
-        """(table, row) of all tables, in a fixed order of tables and keys, from one snapshot. The snapshot
-        lasts until the generator ends; a caller that stops earlier must close it. `partitions` comes first:
-        (partition, topic id, next_offset, …)."""
+        """Yield (table, row) for all tables from one snapshot, in a fixed order of tables and keys.
+
+        The snapshot lasts until the generator ends, so a caller that stops earlier must close the generator.
+        The table `partitions` comes first, with the rows (partition, topic id, next_offset, …).
+        """
         ...
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:

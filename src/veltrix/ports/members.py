@@ -38,7 +38,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class SignIn:
-    """A link that signs a member in once. Without a member it makes the first owner. `token` is a hash."""
+    """A single-use sign-in link. `token` is a hash. With an empty `member`, it creates the first owner."""
 
     token: str
     member: str
@@ -94,7 +94,7 @@ class Members(Protocol):
         ...
 
     async def add_sign_in(self, link: SignIn) -> None:
-        """Store a sign-in link. Deletes links that expire `limits.SIGN_INS_KEPT_S` before it."""
+        """Store a sign-in link, and delete the links that expire `limits.SIGN_INS_KEPT_S` earlier."""
         ...
 
     async def sign_in(self, token: str) -> SignIn | None:

@@ -96,7 +96,7 @@ class OrderRow(NamedTuple):
     arrival: int
     labels: Label
     person: str
-    """The ledger's hash of the contact's address while the registration has active tickets, or else empty."""
+    """The keyed hash of the contact's address while the registration has active tickets, or else empty."""
     figures: Mapping[str, int]
     """What the registration adds to its event's totals, by name."""
     movements: Sequence[Movement] = ()
@@ -163,7 +163,7 @@ class EventChanges:
     seq: int
     terms: EventTerms | None
     outdated: Label | None = None
-    """The stored rows that get the label `OUTDATED`, unless `rows` replaces them."""
+    """Stored rows with any of these labels get the label `OUTDATED`, unless `rows` replaces them."""
     rows: list[OrderRow] = field(default_factory=list)
     erasure_seq: int | None = None
     """The last erasure among these changes."""
@@ -243,7 +243,7 @@ class OrderRowStore(OrderRowWrites, SearchTexts, InvoiceRows, Protocol):
         ...
 
     async def movements(self, event: str, limit: int) -> tuple[list[Movement], int]:
-        """Return the first of the event's `merged_movements`, and how many there are in all."""
+        """Return the first `limit` of the event's `merged_movements`, and their total number."""
         ...
 
     async def events_with(self, organizer: str, figures: Collection[str]) -> list[str]:
@@ -261,13 +261,14 @@ class OrderRowStore(OrderRowWrites, SearchTexts, InvoiceRows, Protocol):
 
 def sum_figures(figures: Iterable[Mapping[str, int]]) -> Counter[str]:
     totals: dict[str, int] = {}
-    for of_row in figures:
-        for name, amount in of_row.items():
+    for row_figures in figures:
+        for name, amount in row_figures.items():
             totals[name] = totals.get(name, 0) + amount
     return Counter(totals)
 
 
 def count_duplicates(rows: Iterable[OrderRow]) -> int:
+    """Count the rows that share their `person` with another row."""
     return sum(count for count in Counter(row.person for row in rows if row.person).values() if count > 1)
 
 

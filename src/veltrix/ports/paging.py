@@ -35,7 +35,7 @@ async def read_pages(
         if len(page) < size:
             return
         cursor = cursor_of(page[-1])
-        await asyncio.sleep(0)  # an adapter may never suspend
+        await asyncio.sleep(0)  # let other tasks run, even if `read` never suspends
 
 
 def rows_of(pages: AsyncIterator[list[_Row]]) -> AsyncIterator[_Row]:
@@ -68,9 +68,9 @@ def past_events(query: EventQuery, now_ms: int) -> EventQuery:
 
 
 async def recent_events(queries: Queries, query: EventQuery, now_ms: int, skip: int = 0) -> list[EventView]:
-    """Return all matching events that are not over, and the last ones that are, the latest first.
+    """Return all matching events that have not ended, and the most recent past events, the latest first.
 
-    `skip` applies to those that are over.
+    `skip` is the number of past events to skip.
     """
     past = past_events(query, now_ms)
     views = {view.event.id: view for view in await queries.events(past, "", limits.RECENT_EVENTS, skip)}

@@ -106,7 +106,7 @@ class PaymentBooks(Protocol):
 
 
 class WithoutBalance(WithoutSetup):
-    """The part of `PaymentBooks` for a provider at which no real money moves."""
+    """Implements the balance methods of `PaymentBooks` for a provider at which no real money moves."""
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
         raise Rejected("this provider keeps no balance")

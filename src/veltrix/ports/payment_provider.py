@@ -38,7 +38,7 @@ class TooManyRequests(Unavailable):
 
 
 class RefundPostponed(Unavailable):
-    """The provider takes this refund only from `until_ms` on. Nothing happened."""
+    """The provider will not accept this refund before `until_ms`. The request had no effect."""
 
     def __init__(self, message: str, until_ms: int) -> None:
         super().__init__(message)
@@ -246,12 +246,14 @@ class NoticeEndpoint:
 
 
 class PaymentProvider(Protocol):
-    """One provider. Methods raise `Unavailable` if nothing happened and it may be tried again,
-    `OutcomeUnknown` if something may have, and `Rejected` if it can never happen as asked. Repeating a call
-    is safe."""
+    """The interface to one provider. Every call is safe to repeat.
+
+    Methods raise `Unavailable` if the call had no effect, `OutcomeUnknown` if it may have had one, and
+    `Rejected` if it can never succeed as requested.
+    """
 
     async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
-        """Open a payment."""
+        """Create a payment with a checkout page."""
         ...
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:

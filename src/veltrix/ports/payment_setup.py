@@ -75,8 +75,10 @@ class PaymentSetup(Protocol):
         ...
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
-        """Register a webhook and return its signing secret, or "" if the provider needs none or already
-        has a webhook for this URL. If `account` has no signing secret, Veltrix's own webhook is replaced.
+        """Register a webhook, and return its signing secret.
+
+        Return "" if the provider needs no webhook or already has one for this URL. If `account` has no
+        signing secret, a webhook that Veltrix registered earlier is replaced.
         """
         ...
 

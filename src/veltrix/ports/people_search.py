@@ -61,7 +61,7 @@ class PeopleQuery:
     slot: str = ""
     """The key of a time slot, or of a row of slots."""
     undrawn_order: bool = False
-    """Whether to keep the original order of arrival, although a draw (ticket lottery) has reordered it."""
+    """Whether to keep the original order of arrival, although a draw has reordered it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +182,7 @@ class GuestList:
 
     def add(self, registration: Registration) -> None:
         tickets = registration.tickets(with_ended=True)
-        if registration.is_application or not tickets:  # a donation is no answer
+        if registration.is_application or not tickets:  # a donation alone does not answer an invitation
             return
         has_returned_all = not any(ticket.active or ticket.passed_on for ticket in tickets)
         status = RegistrationStatus.CANCELLED if has_returned_all else registration.status

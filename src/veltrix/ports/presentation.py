@@ -1,6 +1,7 @@
-"""What an event shows and no rule reads, and the part of it that one ticket holder gets.
+"""An event's presentation: the content that no business rule reads, such as speakers and instructions.
 
 The registration service stores the presentation beside the ledger, and the notification service reads it.
+`HolderDetails` is the part that only the holder of a valid ticket gets.
 """
 
 from __future__ import annotations
@@ -80,7 +81,9 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
             return None
         if named and not any(map(spec.ticket_type, named)):
             return None
-        return tuple(each.key for each in spec.ticket_types if _listed_step(spec, each.key, named))
+        return tuple(
+            ticket_type.key for ticket_type in spec.ticket_types if _listed_step(spec, ticket_type.key, named)
+        )
 
     def for_holder(
         self,
@@ -133,12 +136,16 @@ TEXT_FIELDS: Final = tuple(
 
 
 def _listed_step(spec: EventSpec, key: str, listed: Collection[str]) -> str:
-    """Return the listed key that applies to a ticket type: its own, a later price step's, or none."""
+    """Return the key in `listed` that applies to the ticket type `key`, or "" if there is none.
+
+    This is the type's own key, or else that of a later price step: a type that goes on sale after this type
+    and uses no other pools.
+    """
     step = spec.ticket_type(key) if listed else None
-    unvisited = {each.after: each for each in reversed(spec.ticket_types)}
+    successors = {ticket_type.after: ticket_type for ticket_type in reversed(spec.ticket_types)}
     while step is not None and step.key not in listed:
-        later = unvisited.pop(step.key, None)
-        # A follower with other seats, such as online tickets once the room is full, is no price step.
+        later = successors.pop(step.key, None)
+        # A later type with other pools, such as online tickets once the room is full, is not a price step.
         step = later if later and set(later.pools) <= set(step.pools) else None
     return step.key if step else ""
 

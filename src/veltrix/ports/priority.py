@@ -1,4 +1,4 @@
-"""Tells adapters whether somebody waits for the current task."""
+"""Tells adapters whether the current task is background work, for which no request waits."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ is_background: Final = ContextVar("is_background", default=False)
 
 
 def background_context() -> Context:
-    """Return a context for a task that gives way to requests, as do the tasks that it creates."""
+    """Return a context that marks a task, and the tasks that it creates, as background work."""
     context = copy_context()
     context.run(is_background.set, True)
     return context

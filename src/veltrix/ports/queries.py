@@ -85,7 +85,7 @@ class Filter:
     """The keyed hash of an attendee's own address."""
     payments: frozenset[PaymentState] | None = None
     ticket_type: str | None = None
-    """Comma-separated ticket types, of one of which the registration has an active ticket."""
+    """Comma-separated ticket types. The registration must have an active ticket of at least one of them."""
     waiting_addons: bool = False
     """Whether to select only registrations that have a seat and are waitlisted for an add-on."""
     addon: str | None = None
@@ -131,8 +131,10 @@ class Mention(NamedTuple):
 
 
 class Queries(Protocol):
-    """Reads. Each is one consistent snapshot; a page is ordered and has at most `limit` rows. Deleted events
-    and registrations are left out."""
+    """The ledger's read interface. Each query reads one consistent snapshot.
+
+    A page is ordered and has at most `limit` rows. Deleted events and registrations are left out.
+    """
 
     async def event(self, event: str) -> EventView | None:
         """Return one event with its numbers."""
@@ -173,8 +175,11 @@ class Queries(Protocol):
         ...
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
-        """Return the entries on the list of the event's draw by registration, deleted ones too, in any order.
-        Other tasks run meanwhile. It has no pages, because a running draw changes the arrival numbers."""
+        """Return the entries on the list of the event's draw, by registration id, including deleted ones.
+
+        The result is unordered and not paged, because a running draw changes the arrival numbers. Other tasks
+        run while it is read.
+        """
         ...
 
     async def taken_seats(self, event: str) -> dict[str, int]:

@@ -13,9 +13,8 @@ SettingValue = str | int | float | bool | list[str]
 class SettingsDocument:
     """All cluster settings of one version, by key, in the form of the configuration file.
 
-    For settings that are not in `values` the configuration of each process applies. Version 0 has no
-    settings, and each change makes the next version. `changed_ms` is the wall clock of the process that made
-    the change.
+    For a setting that is not in `values`, each process uses its own configuration. Version 0 has no settings,
+    and each change creates the next version. `changed_ms` is the time of the change, by the writer's clock.
     """
 
     version: int = 0

@@ -18,9 +18,10 @@ class SpanKind(StrEnum):
 
 
 class Span(NamedTuple):
-    """A span that has ended; ids are hexadecimal, times ns since the epoch. `parent_id` "" begins a trace.
+    """A span that has ended. Ids are hexadecimal, and times are nanoseconds since the epoch.
 
-    `links` are (trace id, span id) of related spans in other traces. `failed` is the reason of a failure.
+    `parent_id` is empty in the first span of a trace. `links` are the (trace id, span id) of related spans in
+    other traces. `failed` is the reason for a failure, or empty.
     """
 
     name: str
@@ -39,6 +40,5 @@ class SpanSink(Protocol):
     """Receives spans."""
 
     def __call__(self, span: Span) -> None:
-        """Queue a span for sending. Never blocks and never raises: if the queue is full the span is
-        dropped."""
+        """Queue a span for sending, or drop it if the queue is full. Never blocks or raises."""
         ...

@@ -9,12 +9,11 @@ class Clock(Protocol):
     """Time. To wait, use asyncio: a simulated event loop has virtual time too."""
 
     def now_ms(self) -> int:
-        """Milliseconds since the epoch. It follows corrections of the clock, so it may go back: measure
-        durations with `monotonic_s`, which stands still while the machine is suspended."""
+        """Return the milliseconds since the epoch. The time may go back when the clock is corrected."""
         ...
 
     def monotonic_s(self) -> float:
-        """Seconds for measuring durations."""
+        """Return seconds for measuring durations. This clock stops while the machine is suspended."""
         ...
 
 

@@ -1,5 +1,4 @@
-"""The vault: the keys of encrypted payloads, and nothing else. Erasing a person means destroying their
-keys."""
+"""The vault, which stores encryption keys. Erasing a person means destroying their keys."""
 
 from __future__ import annotations
 
@@ -19,12 +18,11 @@ class Vault(Protocol):
         ...
 
     async def existing(self, key_ids: Sequence[str]) -> set[str]:
-        """Return which of `key_ids` still exist. Works for those who may not read keys too."""
+        """Return which of `key_ids` still exist. This needs no permission to read the keys."""
         ...
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
-        """Destroy keys permanently, also in journal files; unknown ids are ignored. Durable when it
-        returns."""
+        """Destroy keys durably, also in the database's journal files. Unknown ids are ignored."""
         ...
 
     async def close(self) -> None:

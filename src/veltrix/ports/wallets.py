@@ -30,7 +30,7 @@ class PassObjects(Protocol):
     """A wallet service that stores passes itself and syncs them to phones."""
 
     async def put(self, kind: str, content: Mapping[str, Any]) -> None:
-        """Store an object of this kind under the `id` that its content has, new or instead of the former one.
+        """Create or replace the object of this kind whose id is `content["id"]`.
 
         Raises `Unavailable` if it may be repeated later, and `Rejected` if it is refused.
         """

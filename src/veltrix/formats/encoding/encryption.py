@@ -40,18 +40,15 @@ class DecryptionError(ValueError):
 
 
 class Attendee(msgspec.Struct, omit_defaults=True):
-    """The attendee of a ticket, if different from the contact."""
+    """The attendee of a seat, if different from the contact."""
 
     name: str
     email: str | None = None
 
 
 class Consent(msgspec.Struct, omit_defaults=True):
-    """What the person agreed to.
-
-    `time` is when the consent was given; None means the time at which the command was decided. `withdrawn` is
-    when the consent was withdrawn.
-    """
+    """What the person agreed to. Without `time`, it was given when the command was decided. `withdrawn` is
+    the time of its withdrawal."""
 
     key: str
     version: str
@@ -79,7 +76,14 @@ class DateBefore(msgspec.Struct):
 
 
 class Person(msgspec.Struct, omit_defaults=True):
-    """The personal data of a command. `attendees` and `ticket_answers` have an entry for each ticket."""
+    """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat.
+
+    `quiet`: send no confirmation mail. `listed`: one mail for the whole booking is sent instead.
+    `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
+    attendee. After a rebooking, `instead_of` is the original occurrence and `entry` the calendar entry that
+    moves to this one. `decline_note` is what the organizer wrote when declining the application.
+    `combined` is the hash of a mailbox that was beyond its limit, and got a combined mail instead.
+    """
 
     name: str
     email: str
@@ -90,19 +94,12 @@ class Person(msgspec.Struct, omit_defaults=True):
     metadata: dict[str, str] = {}
     consents: list[Consent] = []
     quiet: bool = False
-    """Whether no confirmation mail is sent."""
     listed: bool = False
-    """Whether one mail for the whole booking replaces this registration's confirmation."""
     entry: EntryBefore | None = None
-    """After a rebooking, the calendar entry that moves to this occurrence."""
     of_contact: bool = False
-    """Whether the registration's contact, and not the attendee, transferred the ticket to this person."""
     instead_of: DateBefore | None = None
-    """After a rebooking, the original occurrence."""
     decline_note: str = ""
-    """What the organizer wrote when declining the application."""
     combined: str = ""
-    """The hash of the person's mailbox, if the mailbox was over its limit and got a combined mail instead."""
     metadata_authors: dict[str, Actor] = {}
     """Who wrote each key of `metadata`. Keys from before 1.2.0 have no author."""
 

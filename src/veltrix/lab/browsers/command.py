@@ -133,7 +133,7 @@ async def execute(
             server = ServerUse(
                 server_cpu_s, meter.processes.peak_memory_bytes(), lockstep.cpu_s if lockstep else {}
             )
-        await http.close()  # the server may have closed it meanwhile
+        await http.close()  # the server may have closed the idle connection during the run
         checked = [
             await _check(load, http, event, crowd.visits[number :: len(events)], progress)
             for number, event in enumerate(events)

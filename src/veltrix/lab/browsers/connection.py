@@ -76,7 +76,7 @@ class Connection(asyncio.Protocol):
         return self._waiter is not None
 
     def send(self, requests: bytes, tally: TrafficCount) -> None:
-        """Write one or more requests. `tally` counts what is received from now on."""
+        """Write one or more requests. The bytes received from now on are added to `tally`."""
         assert self._transport is not None
         self._tally, self._event_buffer, self.last_activity_s = tally, b"", time.monotonic()
         self._transport.write(requests)

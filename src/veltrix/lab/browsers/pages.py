@@ -80,7 +80,7 @@ class Form:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A parsed page. `form` is None if nothing can be ordered, and `result` if none is shown.
+    """A parsed page. `form` is None if nothing can be ordered, and `result` is None if the page shows none.
 
     `refresh` is the delay in seconds and the URL of a meta refresh; an empty URL reloads the page.
     """

@@ -1,6 +1,4 @@
-"""The report of `veltrix load --browsers`: visitors' results and latencies, requests, and CPU and memory
-use.
-"""
+"""The report of `veltrix load --browsers`: visitors' results, latencies, requests, CPU time and memory."""
 
 from __future__ import annotations
 

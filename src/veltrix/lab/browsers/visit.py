@@ -51,7 +51,7 @@ class Visit:
     ticket_count: int
     """The number of tickets that the visitor wants."""
     preferred_ticket_type: str
-    """The preferred ticket type."""
+    """The ticket type that the visitor orders if it is available."""
     is_impatient: bool
     """Whether the visitor reloads pages."""
     arrived_ns: int = 0
@@ -97,6 +97,7 @@ class VisitorSettings:
     """The keys of the seats to select on the seat map."""
     pay: Callable[[str], Awaitable[str]] | None = None
     before_order: Callable[[], Awaitable[None]] | None = None
+    """Is awaited before a visitor first sends the order, so that all visitors can order together."""
 
 
 class Visitor:
@@ -321,6 +322,7 @@ class Visitor:
             await asyncio.sleep(self._backoff_s(retry_after_s, errors))
 
     async def _send(self, page: Page, form: Form, values: dict[str, str]) -> tuple[Mapping[str, Any], float]:
+        """Send the order once, and wait in line if necessary. Return the reply and its Retry-After."""
         settings = form.settings
         query = _urlencode({"gets": values["gets"], "total": values["total"]})
         response = await self._browser.fetch(

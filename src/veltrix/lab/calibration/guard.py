@@ -21,7 +21,7 @@ from veltrix.lab.calibration.journeys import PEOPLE, measure_costs
 from veltrix.lab.load.platform import LocalPlatform
 from veltrix.ports.log import Log
 
-# Nothing is measured while the platform takes more commands, or more of a core.
+# Above either of these limits, the live platform is in a rush and nothing is measured.
 _PLAN_RUSH_COMMANDS_PER_S: Final = 20
 _PLAN_RUSH_CORES: Final = 0.3
 
@@ -57,7 +57,11 @@ def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
     processes = ProcessTree(pid) if pid else None
     # Count only Veltrix processes, because a stale pid may have been reused. Exclude this process, which is a
     # child of the platform when the benchmark is started from the web console.
-    pids = [other for other in processes.pids_running("veltrix") if other != os.getpid()] if processes else []
+    pids = (
+        [candidate for candidate in processes.pids_running("veltrix") if candidate != os.getpid()]
+        if processes
+        else []
+    )
 
     async def read() -> Activity:
         end_offsets = (

@@ -22,6 +22,7 @@ from veltrix.features.planning.inputs import Cost, Tls
 _HOST: Final = "calibration.invalid"
 _HANDSHAKES: Final = 100
 _FLIGHTS: Final = 3
+"""How many turns the client and the server each get to complete a handshake."""
 
 
 def handshake_costs(directory: Path) -> dict[Tls, Cost]:

@@ -165,6 +165,7 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
     """
 
     async def rush(payment: Payment, events: int, tickets_per_person: float) -> tuple[Cost, Cost]:
+        """Run one rush, and return its measured and its predicted cost."""
         sale_options = replace(load, capacity=math.ceil(tickets_per_person * load.registrants / events))
         meter = Meter(usage.processes, platform.spool, _TIMEOUT_S)
         options = BrowserOptions(load=sale_options, payment=payment, events=events, reloads=_RELOAD_SHARE)
@@ -176,7 +177,7 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
         return measured, _sum_of_steps(costs, crowd, payment)
 
     free_rushes = [
-        await rush(Payment.FREE, events=1, tickets_per_person=seats) for seats in _TICKETS_PER_PERSON
+        await rush(Payment.FREE, events=1, tickets_per_person=ratio) for ratio in _TICKETS_PER_PERSON
     ]
     measured_total, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
     http_factor = measured_total.http_s / expected.http_s
@@ -194,6 +195,7 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
 
 
 def _sum_of_steps(costs: Costs, crowd: Crowd, payment: Payment) -> Cost:
+    """Return the cost that the lockstep measurements predict for all visits of this crowd."""
     accepted = sum(visit.result in RESULTS_WITH_ORDER for visit in crowd.visits)
     order = costs.free_order if payment is Payment.FREE else costs.paid_order
     return (

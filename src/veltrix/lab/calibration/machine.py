@@ -80,7 +80,7 @@ def read_recovery_times(directory: Path) -> Recovery:
         results = [result for result in read_results(directory / RESULTS_FILE) if not result.error]
     except (TypeError, KeyError) as error:
         raise ValueError(str(error)) from error
-    # A plan counts on the lease, which also applies whenever early failover is suspended.
+    # Early failover may be suspended when a node fails, so plans assume the slower failover by lease expiry.
     results = [
         result for result in results if not (result.has_early_failover and result.fault in _NODE_FAULTS)
     ]

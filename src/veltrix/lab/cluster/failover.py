@@ -1,4 +1,8 @@
-"""Prepares a local cluster for the next early failover."""
+"""Prepares a local cluster for the next early failover.
+
+In an early failover, the watcher processes beside the PostgreSQL nodes replace a silent primary before its
+lease expires. After each early failover, the mechanism is suspended for ten minutes.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from veltrix.ports.errors import PortError
 
 
 async def arm(cluster: LocalCluster, *, keeps_suspension: bool = False) -> None:
-    """Skip the ten minutes after an early election, and wait until the watchers would act.
+    """End the suspension, and wait until the watchers are ready for another early failover.
 
     With `keeps_suspension`, only wait until the primary has both standbys again.
     """

@@ -129,7 +129,7 @@ class Launcher:
         command = etcd.start_command(
             self.tools, members[node.number - 1], members, self.plan.identity, generator.tls(node)
         )
-        # With more, Go's threads spin on the cores that the other nodes need.
+        # With a higher GOMAXPROCS, etcd's threads spin on the cores that the other nodes need.
         return Launch(command, directory, environment={**os.environ, "GOMAXPROCS": "1"})
 
     def _postgres(self, node: Node) -> Launch:
@@ -228,7 +228,7 @@ class Launcher:
         return directory.resolve()
 
     def fallback_directory(self) -> Path:
-        """Return where data is stored that could not be in the cluster's directory."""
+        """Return the directory for PostgreSQL's data if its user cannot enter the cluster's directory."""
         return _FALLBACK_ROOT / f"veltrix-cluster-{self.plan.identity}"
 
     def _environment(self, home: Path) -> dict[str, str]:

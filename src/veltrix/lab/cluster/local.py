@@ -33,7 +33,7 @@ from veltrix.ops.setup.cluster_files.topology import ENGINES, SERVICES, Kind, No
 
 PLAN_FILE: Final = "cluster.json"
 VARIABLES_FILE: Final = "run/variables.json"
-"""The services' variables during a rehearsal, so that other commands restart a service with them too."""
+"""Stores the services' environment variables during a rehearsal (a fault test), for use at restarts."""
 BALANCER: Final = "load-balancer"
 READY_S: Final = 180.0
 STOP_S: Final = 20.0
@@ -198,7 +198,7 @@ class LocalCluster:
                 return
             on_progress("preparing topics, roles and schemas", 0, 1)
             self._prepare(self.launcher.prepare_command())
-            # On shared cores, the brokers cannot finish the TLS handshakes of all services in time.
+            # With TLS, start one service at a time: on shared cores, the brokers cannot serve all at once.
             for kinds in [[kind] for kind in SERVICES] if self.plan.is_secured else [list(SERVICES)]:
                 self.start(self.plan.nodes_of(*kinds))
                 self.wait_ready(self.plan.nodes_of(*kinds), on_progress)
@@ -296,7 +296,7 @@ class LocalCluster:
             time.sleep(min(_POLL_S + time.monotonic() - probe_began_s, _POLL_MAX_S))
 
     def _prioritize_brokers(self, nodes: Sequence[Node]) -> None:
-        """A broker gets its priority once it is ready, because its start would starve the other nodes."""
+        """Raise the CPU priority of ready brokers. A starting broker would starve the other nodes."""
         for node in nodes:
             if node.kind is Kind.KAFKA and (process := self.registry.find(node.name)):
                 process.set_niceness(self.plan.niceness(node))
@@ -461,9 +461,8 @@ class LocalCluster:
             self.registry.forget(node.name)
             if node.kind is Kind.POSTGRES and (server := self.postmaster(node)):
                 stop_all([server], signal.SIGINT, STOP_S)  # the server has outlived its Patroni agent
-        _kill_and_wait(
-            all_processes
-        )  # such as the initdb of an agent that was stopped during its first start
+        # Kill what is left, such as the initdb of a Patroni agent that was stopped during its first start.
+        _kill_and_wait(all_processes)
 
     def end_rehearsal(self) -> None:
         """Stop a rehearsal's load balancers, and forget its variables."""

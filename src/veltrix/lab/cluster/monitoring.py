@@ -32,7 +32,7 @@ ALERTMANAGER: Final = "alertmanager"
 GRAFANA: Final = "grafana"
 MONITORS: Final = (PROMETHEUS, ALERTMANAGER, GRAFANA)
 
-# Often enough to see a fault of seconds; cheap enough for a machine that runs everything else, too.
+# Frequent enough to show a fault that lasts seconds, and cheap enough for the machine that runs the cluster.
 SCRAPE_S: Final = 5
 RETENTION: Final = "2d"
 READY_S: Final = 30.0

@@ -203,7 +203,7 @@ class Network:
             _run("ip", "link", "set", device, "master", devices.switch, "arp", "on", "up")
 
     def state(self, name: str) -> str:
-        """Return a host's fault: "cut", "hears nothing", "is not heard", "delayed", or empty."""
+        """Return a host's fault: "cut", "hears nothing", "is not heard", "delayed", "missing", or ""."""
         devices = self._devices(self._host(name))
         links = _run("ip", "-o", "link", "show", "dev", devices.uplink, check=False).stdout
         if not links:

@@ -71,8 +71,7 @@ class Plan(Topology):
         return [port for port in free_ports(count + len(planned)) if port not in planned][:count]
 
     def nodes_matching(self, name: str) -> list[Node]:
-        """Return the nodes that a name stands for: a node, all of a kind, all on a host, or "all". Raises
-        `KeyError`."""
+        """Return the nodes selected by a node's name, a kind, a host's name or "all". Raises `KeyError`."""
         nodes = [
             node for node in self.nodes if name in (node.name, node.kind.value, node.host, "all") and name
         ]

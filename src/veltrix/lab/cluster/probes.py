@@ -86,7 +86,7 @@ def connect(endpoint: str, tls: ssl.SSLContext | None, timeout_s: float) -> http
 def _get(
     endpoint: str, path: str, tls: ssl.SSLContext | None = None, accepted: Sequence[int] = (200,)
 ) -> bytes:
-    """Return the body of a response with an accepted status, else nothing."""
+    """Return the body of a response with an accepted status, or else empty bytes."""
     with (
         suppress(OSError, http.client.HTTPException),
         closing(connect(endpoint, tls, TIMEOUT_S)) as connection,
@@ -108,7 +108,8 @@ def _json(body: bytes) -> Any:
 def _probe_etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     """Probe an etcd member, which is healthy while it can reach a majority.
 
-    A new cluster agrees on its version a little later, and Patroni exits if it asks before.
+    The member is ready only once the cluster has also agreed on its version, because Patroni exits if it
+    connects earlier.
     """
     endpoint = node.endpoint("client")
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)

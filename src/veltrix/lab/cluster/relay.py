@@ -35,9 +35,8 @@ def open_device(device: str) -> socket.socket:
 def relay(left: socket.socket, right: socket.socket, delay_s: float) -> None:
     """Forward frames in both directions after a delay, in order. Never returns."""
     peer_of = {left: right, right: left}
-    queue: deque[tuple[float, socket.socket, bytes]] = (
-        deque()
-    )  # the delay is constant, so first in, first out
+    # Each item is (due time, destination, frame). The delay is constant, so the first item is due first.
+    queue: deque[tuple[float, socket.socket, bytes]] = deque()
     while True:
         timeout_s = max(0.0, queue[0][0] - time.monotonic()) if queue else None
         ready, _, _ = select.select([left, right], [], [], timeout_s)

@@ -104,11 +104,12 @@ class ClusterDemo:
         return free_event, paid_event
 
     async def _note_sign_in_link(self, stage: Stage) -> None:
-        """Log a new single-use link, which the live view would break into two lines."""
+        """Log a new link that signs in to the console. The live view would break the link into two lines."""
         path = await asyncio.to_thread(new_sign_in_path, stage.cluster)
         self._recording.note(f"Console: {stage.url}{path}")
 
     async def _play(self, stage: Stage, sale: Sale) -> None:
+        """Run the sale and write the report. In a terminal, then keep the cluster up for the user."""
         recording = self._recording
         await sale.play()
         write_report(recording, DIRECTORY)

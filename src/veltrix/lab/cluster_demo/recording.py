@@ -44,6 +44,7 @@ class Phase:
     goal_s: float = WAIT_GOAL_S
     """The longest that a buyer should wait."""
     victim: str = ""
+    """The name of the node that was killed."""
     takeover_s: float | None = None
     """How long after the fault another node was seen to lead."""
 
@@ -54,6 +55,7 @@ class Recording:
 
     began_s: float = field(default_factory=time.monotonic)
     step: str = ""
+    """The headline of the live view, which says what the demo is doing."""
     log: list[str] = field(default_factory=list)
     hints: dict[str, str] = field(default_factory=dict)
     """Addresses and commands to try, by their label."""
@@ -65,7 +67,7 @@ class Recording:
     alerts: dict[str, str] = field(default_factory=dict)
     """The alerts that are "pending" or "firing"."""
     rate_per_s: float = 0.0
-    """The browsers a second that order free tickets."""
+    """The number of browsers per second that order free tickets."""
     rush: str = ""
     """A sentence with the result of the final rush."""
     visits: list[Visit] = field(default_factory=list)
@@ -120,7 +122,10 @@ class Recording:
         return max((visit.wait_s(now_ns) for visit in self.visits if visit.is_waiting), default=0.0)
 
     def row(self, phase: Phase) -> list[str]:
-        """Return the `COLUMNS` of a phase. A buyer counts when the ticket appeared, or else on arrival."""
+        """Return a phase's values for `COLUMNS`.
+
+        A buyer belongs to the phase in which they saw their result or, without one, in which they arrived.
+        """
         visits = [
             visit
             for visit in self.visits

@@ -1,8 +1,7 @@
-"""The plot of the cluster demo: buyers order without a pause while one leader after another dies, and then
-a crowd orders at once.
+"""Runs the sale of the cluster demo.
 
-Killed nodes stay down until the last fault is over. So only a failover can end a wait, and alerts have the
-time to fire.
+Buyers order continuously while one leader after another is killed, and then a crowd orders at once. Killed
+nodes stay down until the last fault is over, so only a failover can end a wait, and alerts have time to fire.
 """
 
 from __future__ import annotations
@@ -96,6 +95,7 @@ class Sale:
         return self._is_open
 
     async def _trial(self, rate_per_s: float) -> float:
+        """Sell at this rate for a few seconds, and return the longest wait of a buyer."""
         return longest_wait_s(await self.sell(rate_per_s, _TRIAL_S))
 
     async def _play_rush(self) -> None:
@@ -123,6 +123,7 @@ class Sale:
         recording.announce("All nodes are back")
 
     async def _survive(self, fault: Fault) -> None:
+        """Inject the fault, and wait until another node leads and buyers get tickets again."""
         recording = self._recording
         await asyncio.to_thread(fault.inject, self._context)
         victim = self._context.victims[-1]

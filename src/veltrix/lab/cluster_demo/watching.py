@@ -32,7 +32,7 @@ async def watch_nodes(context: FaultContext, recording: Recording) -> None:
 
 
 async def watch_brokers(context: FaultContext, recording: Recording) -> None:
-    """Watch Kafka until cancelled. The leader that matters to buyers is that of the event's partition."""
+    """Watch Kafka until cancelled. The recorded leader is the broker that leads the event's partition."""
     cluster = context.cluster
     admin = kafka_admin(cluster.launcher)
     while True:

@@ -306,7 +306,7 @@ def unfair_results(history: History) -> Iterator[str]:
     by_offset.sort(key=lambda pair: pair[0])
     worst_results: dict[tuple[str, ...], tuple[int, Attempt]] = {}
     final_status = {row.id: row.status for row in history.ledger or ()}
-    first_waiting: dict[tuple[str, ...], Attempt] = {}
+    first_waitlisted: dict[tuple[str, ...], Attempt] = {}
     for offset, attempt in by_offset:
         answer = attempt.answer
         ticket_types = tuple(sorted(attempt.ticket_types))
@@ -326,12 +326,12 @@ def unfair_results(history: History) -> Iterator[str]:
         if rank > worst_rank:
             worst_results[ticket_types] = (rank, attempt)
         status = final_status.get(answer.registration, "")
-        if ticket_types in first_waiting and (rank == 0 or status in _SEATED):
-            earlier = first_waiting[ticket_types].answer
+        if ticket_types in first_waitlisted and (rank == 0 or status in _SEATED):
+            earlier = first_waitlisted[ticket_types].answer
             assert earlier is not None
             yield f"offset {offset} has a seat, while offset {earlier.offset} with the same need waits"
         elif status == "waitlisted":
-            first_waiting.setdefault(ticket_types, attempt)
+            first_waitlisted.setdefault(ticket_types, attempt)
 
 
 def model_mismatches(history: History) -> Iterator[str]:

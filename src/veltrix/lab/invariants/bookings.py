@@ -1,7 +1,7 @@
 """Checks that a booking is confirmed completely or not at all.
 
-A booking orders several dates of a series together, with one registration per date. The check replays the
-facts of a test run.
+A booking orders several occurrences of a series together, with one registration per occurrence. The check
+replays the facts of a test run.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ _CANCELLED_OR_TRANSFERRED: Final = frozenset(
 def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
     """Report partly confirmed bookings. Call this once all background work has finished.
 
-    Dates that were cancelled or transferred are ignored, as are those that a partial bank transfer left
-    unpaid.
+    Registrations that were cancelled or transferred are ignored, as are those of cancelled occurrences, and
+    those that a partial bank transfer left unpaid.
     """
     events_by_booking: dict[str, dict[str, str]] = defaultdict(dict)
     confirmed, cancelled_or_transferred, cancelled_events = set[str](), set[str](), set[str]()

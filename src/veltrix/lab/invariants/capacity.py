@@ -151,7 +151,7 @@ class _EventModel:
         }
 
     def is_reserved_for_draw(self, need: _Need) -> bool:
-        """Return whether an unfinished draw (ticket lottery) reserves these seats."""
+        """Return whether an unfinished draw reserves these seats."""
         draw = self.event.draw
         return bool(draw and not draw.finished_ms and any(pool.key in need for pool in draw.pools or ()))
 
@@ -487,7 +487,7 @@ def _waiter_with_priority(model: _EventModel, need: _Need, drawn_arrival: int | 
 def _apply(
     model: _EventModel, fact: Fact, before: Registration | None, after: Registration, where: str
 ) -> Iterator[str]:
-    """Count the seats, and report pools above their ceiling."""
+    """Apply a registration's change to the model. Report shared ticket numbers and oversold pools."""
     if before is not None and before.status in SEATED:
         for pool, seats in model.need(before).items():
             model.taken[pool] -= seats

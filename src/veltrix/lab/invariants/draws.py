@@ -1,4 +1,4 @@
-"""Checks that each entry of a draw (ticket lottery) is decided once, as the draw protocol prescribes.
+"""Checks that each entry of a draw is decided once, as the draw protocol prescribes.
 
 When a draw closes, its list of entries is fixed and published. The ranking then follows from that list, a
 secret, and the signature of a public randomness beacon. The checks replay the facts of a test run.
@@ -78,7 +78,7 @@ def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryLi
             }
             file = _list_file(fact.event_after.spec, orders, entries)
             draw = fact.event_after.draw
-            if draw and draw.removals:  # the audit checks their sum
+            if draw and draw.removals:  # `DrawAudit` checks the sum of these counts
                 file = f"removed {','.join(str(draw.removals[removal]) for removal in Removal)}\n{file}"
             lists[fact.event] = ClosedEntryList(file, entries)
     return lists
@@ -177,6 +177,7 @@ def check_winners(
 
 
 def _request(registration: Registration) -> tuple[str, ...]:
+    """Return the person and the ticket types that an entry asks for."""
     return registration.person, *(ticket.ticket_type for ticket in registration.tickets_and_donations())
 
 

@@ -119,8 +119,10 @@ class Attempt:
 
     @property
     def latency_ns(self) -> int | None:
-        """Return the time from the intended start (open loop) or the real one to the final answer; None
-        without an answer."""
+        """Return the time until the final answer, or None if there is none.
+
+        The time counts from the scheduled start in an open loop, and otherwise from sending.
+        """
         answered_ns = self.received_ns if self.settled_ns is None else self.settled_ns
         if answered_ns is None or self.outcome not in ANSWERED:
             return None
@@ -203,7 +205,7 @@ class History:
 
     @cached_property
     def commands(self) -> dict[str, CommandAttempts]:
-        """Return the commands by key. A used key with another body is not a command."""
+        """Return the commands by idempotency key, omitting requests that reuse a key with another body."""
         commands: dict[str, CommandAttempts] = {}
         for attempt in self.attempts:
             if attempt.kind is Kind.OTHER_BODY:

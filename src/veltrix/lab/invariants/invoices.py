@@ -1,7 +1,7 @@
 """Checks that invoices are numbered without gaps, never change, match the charges and list only sold tickets.
 
 The checks replay the facts of a test run and yield a message per violation. An order is all that one buyer is
-charged for, and may span several registrations, such as the dates of a course.
+charged for, and may span several registrations, such as the occurrences of a course.
 
 The "old rules" are versions 10 and earlier of the business rules. They stored no `account` on a registration,
 and split an invoice when a ticket was transferred. `Invoice.received` marks the recipient's part.
@@ -122,7 +122,7 @@ def _was_split(registration: Registration) -> bool:
 
 
 def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Compare each booking's invoices under old rules with the cost of its dates, at the end of a run.
+    """Compare each booking's invoices under old rules with its registrations' cost, at the end of a run.
 
     Cancelled events cost nothing.
     """
@@ -159,9 +159,7 @@ def _paid_minor(registration: Registration) -> int:
 
 
 def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice, ...]) -> Iterator[str]:
-    """Report tickets newly added to an invoice although nobody holds them and no money is retained for
-    them.
-    """
+    """Report tickets newly added to an invoice that have no holder and for which no money is retained."""
     already_invoiced = {
         number
         for invoice in earlier_invoices[-1:]

@@ -111,8 +111,7 @@ class _Model:
 
 
 def is_complete(history: History) -> bool:
-    """Return whether every command for the event is known with its position, and no hold can expire
-    unseen."""
+    """Return whether the model applies: every command's log position is known, and no hold can expire."""
     return (
         history.rules.exclusive
         and not history.rules.holds

@@ -53,7 +53,7 @@ def wrong_notice_counts(facts: Iterable[NumberedFact], states: Iterable[NoticeSt
         if notice.is_delayed_request:
             partition = FOLLOW_UP_PARTITION_BASE - partition
             delayed_payment_requests.add((partition, notice.seq))
-        elif partition < 0:  # a reminder to pay, or from an admin action
+        elif partition < 0:  # a payment reminder, or a notice that an admin action caused
             continue
         counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
     known: set[FactPosition] = set()

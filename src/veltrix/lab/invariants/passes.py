@@ -18,7 +18,7 @@ from veltrix.domain.passes import consumes_visit, pass_ids, pass_state, total_vi
 def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
     """Compare the passes with the registrations booked with them, at the end of a run.
 
-    Visits to dates that the organizer cancelled are ignored, because they are credited back later.
+    Visits to occurrences that the organizer cancelled are ignored, because they are credited back later.
     """
     latest: dict[str, Registration] = {}
     specs: dict[str, EventSpec] = {}

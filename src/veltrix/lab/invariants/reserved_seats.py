@@ -58,6 +58,7 @@ class ReservedSeatChecker:
             yield f"the ledger's spots differ from the tickets: {sorted(differences)[:5]}"
 
     def _tickets(self, order: Registration | None) -> list[Ticket]:
+        """Return the order's held or confirmed tickets that have a reserved seat, or should have one."""
         tickets = order.active_tickets() if order and order.status in SEATED else []
         return [ticket for ticket in tickets if ticket.seat or ticket.ticket_type in self._pool_by_type]
 
@@ -109,7 +110,7 @@ class ReservedSeatChecker:
             requested_in_pool = [
                 requested_by_ticket[ticket.number] for ticket in party if ticket.number in requested_by_ticket
             ]
-            # Requested seats (wishes) are binding if all of them are free and none is requested twice.
+            # Requested seats are binding if all of them are free and none is requested twice.
             if requested_in_pool and len(free.intersection(requested_in_pool)) == len(requested_in_pool):
                 if any(
                     ticket.seat != requested_by_ticket.get(ticket.number, ticket.seat) for ticket in party

@@ -18,6 +18,7 @@ from veltrix.domain.outcomes import Decision
 
 
 def slot_capacities(spec: EventSpec) -> dict[str, int]:
+    """Return each slot's capacity by its key. A closed slot has the capacity 0."""
     return {
         f"{row.key}/{number}": 0 if number in row.closed else row.capacity
         for row in spec.slot_rows
@@ -66,7 +67,11 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
 
 
 def check_private_slots(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Check that each open private slot has one whole group. This holds only if staff change no order."""
+    """Check the open private slots, which one order books exclusively.
+
+    That order must have at least the row's minimum of people in the slot, and no tickets in another slot.
+    This holds only if staff change no order.
+    """
     rows = dict[tuple[str, str], SlotRow]()
     holders = dict[tuple[str, str], str]()
     for numbered in facts:

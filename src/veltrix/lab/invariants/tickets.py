@@ -56,7 +56,7 @@ def wrong_tickets(
     )
     if (
         after.status is RegistrationStatus.CONFIRMED
-        and after.booking is UNSET  # not one of several dates that were booked together
+        and after.booking is UNSET  # not one of several occurrences that were booked together
         and owed_minor > payment.paid_minor
     ):
         yield f"is confirmed for {owed_minor}, of which {payment.paid_minor} are paid"
@@ -96,7 +96,7 @@ class CodeUses:
     uses: Counter[str] = field(default_factory=Counter)
 
     def count(self, spec: EventSpec, before: Registration | None, after: Registration) -> Iterator[str]:
-        """Count a registration as it is now, and report codes that were used too often."""
+        """Update the counts for a registration's change, and report codes that were used too often."""
         old_codes, new_codes = _codes_of(before), _codes_of(after)
         self.uses.subtract(old_codes)
         self.uses.update(new_codes)

@@ -1,7 +1,7 @@
-"""Checks that no ticket is given a seat for a time slot or day that is cancelled or over.
+"""Checks that no ticket gains a place in a time slot or day that is cancelled or over.
 
 `capacity.py` calls the check with a registration's states `before` and `after` a change, so it also covers
-ways of getting a seat that are added later.
+ways of gaining a place that are added later. A ticket has a place while it uses the event's capacity.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from veltrix.domain.slots.timetable import find_slot
 def unusable_tickets(
     spec: EventSpec, before: Registration | None, after: Registration, now_ms: int
 ) -> Iterator[str]:
-    """Report tickets that get a seat for a cancelled or past period.
+    """Report tickets that gain a place in a cancelled or past period.
 
     New tickets are allowed in past periods, because organizers record past visits.
     """

@@ -1,5 +1,4 @@
-"""A fast HTTP/1.1 client for load tests: one request at a time on a kept-alive connection, and many
-connections.
+"""A fast HTTP/1.1 client for load tests, with many kept-alive connections and one request at a time on each.
 
 A general client needs 0.1 to 2 ms of CPU for each request, so a test would measure the client. This one only
 writes prepared bytes, and returns status and body in a callback.
@@ -286,9 +285,8 @@ class HttpClient:
             self._pending_response.set_result(Response(status, connection.headers(), body))
 
 
-RESERVED_FILE_DESCRIPTORS: Final = (
-    100  # for standard streams, libraries, the event loop and the export connection
-)
+RESERVED_FILE_DESCRIPTORS: Final = 100
+"""The open files left for standard streams, libraries, the event loop and the export's connection."""
 CONNECTING_AT_ONCE: Final = 128  # fits the listen backlog, even where the system caps it at 128
 _TRANSIENT: Final = frozenset({errno.ECONNREFUSED, errno.ECONNRESET, errno.ETIMEDOUT, errno.EAGAIN})
 _NO_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE})
@@ -305,8 +303,10 @@ def connections_allowed(wanted: int, file_limit: int | None) -> int:
 
 @dataclass(slots=True)
 class OpenConnections:
-    """Open connections to `targets`, whose names are resolved. `stopped_by` names the limit that prevented
-    more."""
+    """The connections that were opened, and their `targets` with resolved host names.
+
+    `stopped_by` names the limit of this machine that prevented further connections, if any.
+    """
 
     connections: list[Connection]
     targets: list[Target]

@@ -100,7 +100,7 @@ class AccessTokens(Protocol):
 
 
 class InboxPosition(NamedTuple):
-    """The last mail that was looked at. Its UID counts only under this UIDVALIDITY (RFC 9051, 2.3.1.1)."""
+    """The last mail read from an IMAP inbox. Its UID is valid only with this UIDVALIDITY (RFC 9051)."""
 
     validity: int = 0
     uid: int = 0
@@ -121,20 +121,22 @@ class MailAccounts(Protocol):
 
 
 class MailServers(Protocol):
-    """Connects to organizers' mail servers, only at addresses that webhooks may go to. Never raises an error
-    for what a server does."""
+    """Connects to organizers' mail servers, but only at network addresses that are allowed for webhooks.
+
+    A server's failure is returned as a result, never raised.
+    """
 
     async def send(self, account: MailAccount, mail: Mail) -> Attempt:
         """Make one attempt to send the mail from the account's address."""
         ...
 
     async def check(self, account: MailAccount, mail: Mail | None = None) -> AccountFault | None:
-        """Log in on a new connection, and send `mail` if there is one."""
+        """Log in on a new connection, and send `mail` if it is given. Return None on success."""
         ...
 
     async def read_reports(
         self, account: MailAccount, after: InboxPosition | None
     ) -> InboxPage | AccountFault:
         """Return the next delivery reports and complaints in the inbox at `account.imap`, each cut to
-        `limits.REPORT_MAX_BYTES`. Without `after`, it only opens the inbox. Nothing there changes."""
+        `limits.REPORT_MAX_BYTES`. Without `after`, only open the inbox. The inbox is not changed."""
         ...

@@ -144,14 +144,15 @@ class AdminActions(Protocol):
         ...
 
     async def forget_payload(self, seq: int) -> None:
-        """Empty `payload` in one action, so that a message is sent to nobody any more."""
+        """Clear the `payload` of one action, so that its message is sent to no further recipient."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The execution cursor: actions up to `seq` are complete, and the next action has reached the notice
-    at position `place`.
+    """How far the admin actions have been carried out.
+
+    The actions up to `seq` are complete. The next action has reached the notice at the position `place`.
     """
 
     seq: int = 0
@@ -172,13 +173,13 @@ class ActionExecutor(ActionProgress, Protocol):
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
-        """Carry out the action after `at.seq`, record `notices` with it and move the progress, in one
-        transaction.
+        """Carry out the action after `at.seq`, store `notices`, and return the new progress.
 
-        An action for many notices takes the next `limits.ACTION_PAGE` of them. Returns the new progress. Only
-        notices of facts up to the action's time change, and suppressed ones never. A notice that is opened
-        again gets all attempts of its schedule. Raises `Fenced` if the progress is not `at`, because another
-        process carries it out.
+        All of this is one transaction. An action that affects many notices handles the next
+        `limits.ACTION_PAGE` of them. It changes only notices of facts up to the action's time, and never
+        suppressed ones. A reopened notice gets all attempts of its retry schedule again.
+
+        Raises `Fenced` if the stored progress is not `at`, because another process carries out the action.
         """
         ...
 
@@ -208,10 +209,8 @@ class ActionExecutor(ActionProgress, Protocol):
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
         """Mark an accepted or in-flight notice as refused because its mail bounced.
 
-        Other notices do not change.
-
-        A bounce can arrive before the attempt's result, which is then ignored. With `due_ms`, the notice
-        becomes pending instead, and its retry schedule restarts.
+        A notice with another status does not change. A bounce can arrive before the attempt's result, which
+        is then ignored. With `due_ms`, the notice becomes pending instead, and its retry schedule restarts.
         """
         ...
 

@@ -40,7 +40,7 @@ class Attachments(Protocol):
         invoices: Sequence[Invoice],
         language: str,
     ) -> Sequence[Attachment] | float:
-        """Hand over a mail's attachments once they are ready, or return the seconds until the next try.
+        """Return a mail's attachments if they are ready, or else the seconds to wait before asking again.
 
         Never raises.
         """

@@ -68,10 +68,10 @@ class Mail:
 
 @dataclass(slots=True)
 class WebhookPost:
-    """A finished webhook. `notice` is its stable id (`webhook-id`), `at_s` the timestamp of this attempt.
+    """A finished webhook. `notice` is its stable id (`webhook-id`), and `at_s` the time of this attempt.
 
-    `secrets` are the texts of those that are valid now (`whsec_…`, `whsk_…`), the newest first; each gives
-    one signature. `trace` is the notice's and is sent as `traceparent`.
+    `secrets` are the currently valid signing secrets (`whsec_…`, `whsk_…`), newest first; each gives one
+    signature. `trace` is the notice's trace context, which is sent as `traceparent`.
     """
 
     notice: str
@@ -101,8 +101,7 @@ class MailTransport(Protocol):
         ...
 
     async def forget(self, notices: list[str]) -> None:
-        """Delete what is still kept of these notices (a spool keeps files; what a relay has cannot be
-        deleted)."""
+        """Delete the stored mails of these notices. Only a spool can do so, because it keeps files."""
         ...
 
     async def close(self) -> None:

@@ -1,7 +1,8 @@
 """The order in which all stores hand out due notices (mails and webhooks).
 
 A lane holds one organizer's waiting notices of one priority to one target (a mail server or an endpoint).
-A store finds the head of each lane in an index, and fills a claim from the lanes in the order of `Turns`.
+A claim is a batch of notices that a dispatcher takes in order to send them. A store finds the first notice of
+each lane in an index, and fills a claim from the lanes in the order of `Turns`.
 
 Turns are kept in memory. In a table, all dispatchers would compete for one row, and a turn that is assigned
 on insertion would put retries that are not due at the front.
@@ -23,7 +24,7 @@ NOTICE_BULK_EVERY: Final = 8  # one in so many claims of a target ignores priori
 
 
 def lane_priority(kind: str) -> Priority:
-    """Return the priority with which a stored kind is claimed. The databases' indexes repeat the results."""
+    """Return the priority with which a kind of notice is claimed. The databases' indexes must agree."""
     return Priority.BULK if kind in ANNOUNCEMENTS else spec_of(kind).priority
 
 
@@ -82,7 +83,7 @@ class Turns:
         return by_target
 
     def served(self, lanes: Sequence[Lane]) -> None:
-        """Send the lanes that have contributed to a claim, and their targets, to the back."""
+        """Move the lanes that have contributed to a claim, and their targets, to the end of the order."""
         self._turn += bool(lanes)
         for lane in lanes:
             if self._last_turns.get(lane.target) != self._turn:

@@ -15,8 +15,8 @@ _LOGO_HEIGHT: Final = 56
 def branding_values(branding: Branding, base_url: str, event: str, *, with_cover: bool) -> dict[str, object]:
     """Return the layout's branding variables, including the event's picture if `with_cover`.
 
-    Without an uploaded picture, the published `event` has a generated one. Mail clients need
-    the logo's size in its tag.
+    `event` is the id of a published event, or empty. If no picture was uploaded, the event's generated cover
+    is used. The logo's size is included, because mail clients need it in the `<img>` tag.
     """
     branding = branding.with_absolute_links(base_url)
     width, height = branding.logo_width, branding.logo_height

@@ -1,4 +1,7 @@
-"""Lets the notification service see which events have a message that is not queued for everybody yet."""
+"""Tells the notification service which events have an organizer's message that is still being queued.
+
+Such a message is a barrier: the announcement of a later change of the event must wait for it.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,5 @@ from typing import Protocol
 
 class MessageBarriers(Protocol):
     async def versions(self, organizer: str) -> dict[str, int]:
-        """Map the id of each such event to its version when its oldest such message was sent.
-
-        The announcement of a later version has to wait.
-        """
+        """Map each event with a barrier to the version that it had when its oldest such message was sent."""
         ...

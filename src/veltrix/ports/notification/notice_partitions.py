@@ -46,6 +46,7 @@ def change_partition(fact_partition: int, position: int) -> int:
 
 
 def change_position(partition: int) -> int:
+    """Return the `position` from which `change_partition` computed this partition."""
     return partition // _CHANGE_STEP
 
 
@@ -58,8 +59,7 @@ def follow_up_partition(fact_partition: int) -> int:
 
 
 def fact_partition_of(partition: int) -> int | None:
-    """Return the partition of the fact that a notice with this partition follows from; None if it follows
-    from an admin action."""
+    """Return the fact's partition for a notice's partition, or None if an admin action caused the notice."""
     if partition >= 0:
         return partition % _CHANGE_STEP
     return FOLLOW_UP_PARTITION_BASE - partition if partition <= FOLLOW_UP_PARTITION_BASE else None

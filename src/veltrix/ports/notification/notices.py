@@ -28,7 +28,7 @@ LEASE_LOST: Final = "no result came within the lease"
 HELD_UNKNOWN: Final = "held: it may have arrived"
 """Detail of a notice that is held after an attempt with unknown outcome, if `on_unknown` is `hold`."""
 BOOKED_TOGETHER: Final = "another mail lists all dates that were booked together"
-"""Detail of a notice about one date of a booking, which a mail about all dates replaces."""
+"""Detail of a notice about one occurrence of a booking, which a mail about all occurrences replaces."""
 NOTHING_TO_PAY: Final = "it was paid, or nothing is held any more"
 """Detail of a request or reminder to pay that was not needed when it became due."""
 OVER_BUDGET: Final = "it waits for the sending limit"
@@ -200,8 +200,11 @@ class ConcurrencyLimits:
 
 @dataclass(slots=True)
 class ClaimedNotice:
-    """A notice that this process may send now. `attempt` counts from 1 since the notice was last opened;
-    `fence` rises with each claim and each result."""
+    """A notice that this process may send now.
+
+    `attempt` counts from 1 since the notice was last opened. `fence` is a fencing token, which rises with
+    each claim and each result.
+    """
 
     notice: Notice
     attempt: int
@@ -316,7 +319,7 @@ class Notices(Protocol):
         ...
 
     async def finish(self, results: Sequence[Result]) -> int:
-        """Record results whose fence is still current, with their attempts; returns how many were."""
+        """Record the results whose `fence` is still current, with their attempts, and return their number."""
         ...
 
     async def jobs(self, limit: int) -> list[FanOut]:
@@ -537,6 +540,8 @@ class Deliveries(BudgetReads, Protocol):
         ...
 
     async def unknown_attempts(self) -> int:
-        """Return how many recorded attempts ended unknown, including those of processes that died. There are
-        at most as many duplicates."""
+        """Count the attempts with an unknown outcome, including those of processes that died.
+
+        The number of duplicate deliveries is at most this count.
+        """
         ...

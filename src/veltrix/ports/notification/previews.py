@@ -90,8 +90,10 @@ class Letter:
 
 @dataclass(frozen=True, slots=True)
 class ReplacedNotice:
-    """The notice about the first date of a booking, which one mail about all dates replaces. `event` has the
-    times of the tickets, and `locale` is the reader's."""
+    """The notice about a booking's first occurrence, which one mail about all occurrences replaces.
+
+    `event` has the times of the tickets, and `locale` is the reader's locale.
+    """
 
     kind: NoticeKind
     event: Event

@@ -1,7 +1,7 @@
 """The store of notification settings: endpoints, suppressions, custom texts and admin actions.
 
 The registration service writes it, and the notification service reads it. Addresses are stored only as hashes
-under a key of the deployment (`sealing.AddressHashes`).
+under a key of the deployment (`AddressHashes` in `formats/encoding/encryption.py`).
 """
 
 from __future__ import annotations
@@ -116,9 +116,7 @@ class Suppression:
 
     @property
     def reported(self) -> tuple[str, str]:
-        """`detail`, split into its text and the id of the notice that a mail server reported (empty if
-        none).
-        """
+        """`detail` split into its description and the id of the reported notice, which may be empty."""
         description, _, notice = self.detail.rpartition(" ")
         return (description, notice) if is_id(NOTICE, notice) else (self.detail, "")
 
@@ -158,9 +156,11 @@ class Endpoints(Protocol):
         ...
 
     async def add_secret(self, secret: SigningSecret, *, others_end_ms: int | None = None) -> None:
-        """Add a secret, and remove those that have ended. With `others_end_ms` the endpoint's other secrets
-        of that scheme end then, or earlier. Raises `Rejected` for an unknown endpoint, an existing id, or
-        more than `limits.WEBHOOK_SECRETS_MAX`."""
+        """Add a secret, and remove those that have ended.
+
+        With `others_end_ms`, the endpoint's other secrets of that scheme end at that time at the latest.
+        Raises `Rejected` for an unknown endpoint, an existing id, or more than `limits.WEBHOOK_SECRETS_MAX`.
+        """
         ...
 
     async def secrets(self, endpoints: Sequence[str]) -> list[SigningSecret]:

@@ -17,5 +17,5 @@ class WithheldMails(Protocol):
         ...
 
     async def is_combined(self, organizer: str, email: str, mailbox: str, now_ms: int) -> bool:
-        """Return whether the address still belongs to this hashed mailbox, and its limit is not lifted."""
+        """Return whether the address still belongs to this hashed mailbox, whose limit is still in force."""
         ...

@@ -108,8 +108,8 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
         if service in (Kind.REGISTRATION, Kind.NOTIFICATION):
             files["master.key"] = master_key
         yield _Folder(_CONFIG / service, files, f"veltrix-{service}")
-    for_top = {"operations": {"port": nodes[Kind.PROCESSING].ports["operations"]}}
-    files = generator.operator_files(_CONFIG, OWNER, merge_settings(settings, for_top))
+    top_settings = {"operations": {"port": nodes[Kind.PROCESSING].ports["operations"]}}
+    files = generator.operator_files(_CONFIG, OWNER, merge_settings(settings, top_settings))
     files["superuser.toml"] = generator.configuration(_CONFIG, SUPERUSER, settings)
     yield _Folder(_CONFIG, files | {"master.key": master_key})
 

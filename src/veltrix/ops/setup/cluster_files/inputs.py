@@ -46,7 +46,7 @@ class Inputs:
     public_certificate: bytes | None
     deployment: DeploymentSettings
     adds_early_failover: bool
-    """Whether `deployment` has the default of a new cluster, which `record_cluster` adds to the file."""
+    """Whether early failover is on only because the cluster is new. `record_cluster` then saves that."""
 
     @property
     def public_url(self) -> str:
@@ -70,7 +70,10 @@ def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
 
 
 def record_cluster(directory: Path, inputs: Inputs) -> None:
-    """Fix the hosts' names. The default comes first, because a directory with the names is no longer new."""
+    """Save the hosts' names, and for a new cluster the default `early_failover = true`.
+
+    The default is written first, because a cluster no longer counts as new once the hosts' file exists.
+    """
     if inputs.adds_early_failover and not (directory / HOSTS_FILE).exists():
         (path := directory / DEPLOYMENT_FILE).touch(mode=0o600)
         with path.open("a", encoding="utf-8") as file:

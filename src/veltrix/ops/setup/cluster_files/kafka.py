@@ -1,4 +1,4 @@
-"""Settings of Kafka. Each node is broker and controller (KRaft), so three survive the loss of one."""
+"""Kafka's settings. Each node is both broker and controller (KRaft), so one of three nodes may fail."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ from veltrix.ops.setup.cluster_files.inputs import Inputs
 from veltrix.ops.setup.cluster_files.topology import SERVICES, Topology
 
 PORTS: Final = {"scrape": 8444, "grafana": 9130, "prometheus": 9190, "alertmanager": 9193, "gossip": 9194}
-"""Not the programs' usual ports, which Kafka or the operator's own monitoring may have."""
+"""The monitoring ports. They differ from the defaults, which Kafka or the operator's own tools may use."""
 _USER: Final = "monitoring"
 
 

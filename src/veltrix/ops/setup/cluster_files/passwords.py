@@ -21,7 +21,7 @@ VELTRIX_ROLES: Final = tuple(
 )
 DATABASE_ROLES: Final = ("postgres", "replicator", *VELTRIX_ROLES)
 _PERMANENT: Final = ("identity", "backup")
-"""Kafka's cluster id and the passphrase of all existing backups."""
+"""The secrets that never change: the source of Kafka's cluster id, and the passphrase of the backups."""
 _CHANGEABLE: Final = (
     *DATABASE_ROLES,
     *(f"{user}_etcd" for user in ("root", "patroni", *SERVICES)),
@@ -33,7 +33,10 @@ _CHANGEABLE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Passwords:
-    """`generation` counts the changes. While `is_changing`, some processes may still have old passwords."""
+    """A cluster's passwords.
+
+    `generation` counts the changes. While `is_changing`, some processes may still have the old passwords.
+    """
 
     by_purpose: Mapping[str, str]
     generation: int = 0
@@ -60,7 +63,7 @@ class Passwords:
 
     @property
     def patroni_user(self) -> str:
-        """Patroni's user in etcd. Each generation has its own, so that both work during a change."""
+        """Patroni's user in etcd. Each generation has its own, so old and new work during a change."""
         return f"patroni-{self.generation}" if self.generation else "patroni"
 
 

@@ -107,7 +107,8 @@ def patroni_settings(
 def shared_settings() -> dict[str, Any]:
     """Return the settings that all nodes share through etcd."""
     return {
-        # With less, a busy machine loses its leader key. The minimum is loop_wait + 2 * retry_timeout.
+        # With a shorter TTL, a busy machine loses its leader key.
+        # The minimum is loop_wait + 2 * retry_timeout.
         "ttl": 20,
         "loop_wait": 1,  # how long a new primary waits to see its first synchronous standby
         "retry_timeout": 5,  # how long a slow etcd is tolerated
@@ -144,7 +145,7 @@ def security(tls: Tls, credentials: Credentials) -> dict[str, Any]:
     login = str(Path(tls.identity).with_name(LOGIN_FILE))
     verified = {"sslmode": "verify-full", "sslrootcert": tls.authority, "sslcert": login, "sslkey": login}
     passwords = credentials.passwords
-    # A role has only one password, so certificates stand in until every process has the new one.
+    # A role has only one password, so certificates are used until every process has the new password.
     method = "cert map=veltrix" if passwords.is_changing else "scram-sha-256"
     return {
         "restapi": {

@@ -29,7 +29,10 @@ _CHECKSUMS_OF_1_0_0: Final = {
 
 
 def file_steps(path: Path, text: str, *, overwrite: bool = False) -> Iterator[Step]:
-    """Bring a file up to date. Beside an edited file, propose `text` if the edit began from another text."""
+    """Yield the step that brings a file up to date with `text`, or nothing if the file is based on `text`.
+
+    A file that the operator has edited is kept unless `overwrite` is set, and `text` is written beside it.
+    """
     existing = path.read_text("utf-8", "replace") if path.exists() else None
     header = _header(text)
     if existing and header in existing:
@@ -59,7 +62,8 @@ def _is_unedited(name: str, text: str) -> bool:
 
 
 def _template_of(text: str) -> str:
-    """Take out the values that release 1.0.0 filled in. The Caddyfile repeats them in its comments."""
+    """Return the template from which release 1.0.0 wrote this file, by removing the filled-in values."""
+    # The Caddyfile repeats its domain and upstream address in its comments.
     if values := re.search(r'public_url = "https://(\S+)".* /tickets\* (\S+)', text, re.DOTALL):
         text = re.sub(re.escape(values[1]) + r'(?="| \{)', EXAMPLE_DOMAIN, text)
         return text.replace(values[2], EXAMPLE_UPSTREAM)

@@ -59,7 +59,7 @@ def plan(
 ) -> Iterator[Step]:
     """Yield the steps. Without a domain, Caddy is neither installed nor started: another proxy may be in use.
 
-    `ask_password` gets the section and whether a password is stored, and returns "" to keep that.
+    `ask_password` gets the section and whether a password is stored, and returns "" to keep that password.
     """
     config = settings.config
     data = DataDirectory.of(config)

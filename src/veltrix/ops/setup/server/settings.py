@@ -46,7 +46,8 @@ def plan_settings(
 ) -> SettingsChange:
     """Compute the change without writing it. Raises `ConfigError` or `Mismatch` if it cannot work.
 
-    A stored password is asked for again if its login is given, or, when `unattended`, only if that changes.
+    A stored password is asked for again if `options` names its server or user. With `unattended`, this
+    happens only if the server or user changes.
     """
     sections = read_sections(file) if file.exists() else {}
     existing = {
@@ -54,18 +55,18 @@ def plan_settings(
     }
     requested = _implied_settings(existing, domain, email, options) | dict(options)
     values = existing | requested
-    own_files = {section: file.with_name(f"{section}-password") for section in _LOGINS}
+    password_files = {section: file.with_name(f"{section}-password") for section in _LOGINS}
     missing = [section for section in _LOGINS if _lacks_password(section, values)]
     placeholders = {f"{section}.password": "placeholder" for section in missing}
     overrides = {key: ("veltrix setup", value) for key, value in (requested | placeholders).items()}
     config = load(file if sections else Path(os.devnull), overrides, environ={}).config
     _refuse_to_leave_data(existing.get("data.directory"), config.data.directory)
-    requested |= {f"{section}.password_file": str(own_files[section]) for section in missing}
+    requested |= {f"{section}.password_file": str(password_files[section]) for section in missing}
     parsed = {key: SETTINGS[key].kind.from_text(text) for key, text in requested.items()}
     changed = {key: value for key, value in parsed.items() if value != existing.get(key)}
     passwords = {
         section: path
-        for section, path in own_files.items()
+        for section, path in password_files.items()
         if (section in missing and not path.exists())
         or (
             existing.get(f"{section}.password_file") == str(path)
@@ -95,7 +96,7 @@ def _implied_settings(
         defaults["notification.channel"] = "smtp"
         if email:
             implied["alerts.mail_to"] = email
-        # A sender that the operator has chosen stays. A derived sender is corrected with its source.
+        # Keep a sender that the operator has chosen, but update one that was derived from other settings.
         is_derived = existing.get("notification.sender") in (None, _derived_sender(existing))
         if is_derived and (sender := _derived_sender(values | implied)):
             implied["notification.sender"] = sender
@@ -117,5 +118,6 @@ def _lacks_password(section: str, values: Mapping[str, Any]) -> bool:
 
 
 def _refuse_to_leave_data(old: str | None, new: Path) -> None:
+    """Raise `Mismatch` if the new data directory is empty while the old one has data."""
     if old and Path(old, "log.db").exists() and not (new / "log.db").exists():
         raise Mismatch(f"data.directory {new} has no data; stop Veltrix, and copy {old} there with cp -a")

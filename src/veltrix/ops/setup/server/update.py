@@ -31,7 +31,7 @@ def needs_update(data: DataDirectory) -> bool:
 def back_up_before_update(data: DataDirectory) -> None:
     """Run the nightly backup, which only reads the data. Raises `Unavailable` without a new, good backup."""
     earlier = _latest_backup(data)
-    # `start` would join a running backup, which lacks the latest orders.
+    # `systemctl start` would only wait for a running backup, which lacks the latest orders.
     subprocess.call(["systemctl", "restart", "veltrix-backup"])  # noqa: S607 - its directory varies
     if (backup := _latest_backup(data)) == earlier:
         raise Unavailable(
