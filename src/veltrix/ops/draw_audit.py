@@ -1,4 +1,4 @@
-"""Checks draws (ticket lotteries) against `docs/api/draw-protocol.md`, using only the facts.
+"""Checks draws against `docs/api/draw-protocol.md`, using only the facts.
 
 A draw first publishes the hash of a secret (the commitment), and later closes its list of entries. It then
 picks a future round of a public randomness beacon, which emits one unpredictable signature per round. To be

@@ -1,4 +1,4 @@
-"""Verifies a draw (ticket lottery) offline by repeating it from its published proof, list and results.
+"""Verifies a draw offline by repeating it from its published proof, list and results.
 
 The server commits to a secret in advance. The draw's seed combines that secret, the hash of the entry list,
 and normally one round (a signed random value) of the public randomness beacon drand.

@@ -34,7 +34,7 @@ _AUDIT_JOBS_DUE_MS: Final = 3_600_000  # a job that is due within this time coun
 _AUDIT_JOBS_MAX: Final = 10_000
 
 _SUMS: Final = "sums of "
-"""Precedes a registration's id in the key of a state, apart from the converter's states."""
+"""The prefix of the state key that stores a registration's sums. The converter's keys have no prefix."""
 _decode_sums = msgspec.msgpack.Decoder(dict[tuple[str, str, int, Pot], int]).decode
 
 
@@ -51,7 +51,7 @@ class JournalReport:
 class _TransitKey(NamedTuple):
     """The key of movements that must add up to zero: those of one payment or one legacy rebooking.
 
-    A legacy rebooking moved a registration to another date before the business rules had a journal.
+    A legacy rebooking moved a registration to another occurrence before the business rules had a journal.
     """
 
     organizer: str

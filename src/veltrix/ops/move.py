@@ -80,7 +80,7 @@ class MoveReport:
 async def move(config: Config, source: Path, command: str, step: Step) -> MoveReport:
     """Move the data directory `source` into the cluster of `config`; `step` reports progress.
 
-    `command` is what an operator runs to repeat this.
+    `command` is the command line with which an operator can repeat the move.
 
     Raises `Mismatch` with the remedy if it must not start, and `Unavailable` if an engine fails; then the
     same move can be run again.

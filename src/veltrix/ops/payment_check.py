@@ -58,7 +58,7 @@ async def examine_open_items(config: Config) -> list[CheckResult]:
 
 
 def judge_open_items(items: Sequence[OpenItem]) -> Iterator[CheckResult]:
-    """Yield a warning for each kind of item. Unaccounted money is also named if there is none."""
+    """Yield a warning for each kind of open item, and a passed result if no money is unaccounted for."""
     counts_by_name = defaultdict[str, Counter[str]](Counter)
     for item in items:
         counts_by_name[_CHECK_NAMES[item.kind]][item.organizer] += 1

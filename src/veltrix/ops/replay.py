@@ -25,7 +25,8 @@ from veltrix.ports.log import Log, LogIdentity
 from veltrix.services.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.services.processing.loading import load_state
 
-_REPLAY_DIFFERENCES_MAX: Final = 10  # after so many others, a replay no longer looks for lost VAT histories
+# After this many unexplained differences, a replay no longer looks for lost VAT histories.
+_REPLAY_DIFFERENCES_MAX: Final = 10
 
 ReadFacts = Callable[[int, int, int], Awaitable[list[NumberedFact]]]
 """Reads facts like `Ledger.facts`."""
@@ -82,7 +83,11 @@ class VatLosses:
         return next((command for command in differing if command not in self._unexplained), None)
 
     def switch(self, event_id: str, offset: int) -> None:
-        """Assume the opposite for this command. If that differs too, a second call accepts the difference."""
+        """Toggle whether the event's VAT history is assumed to be lost.
+
+        A second call in a row for the same command means that neither assumption reproduces its result.
+        The difference is then recorded as unexplained.
+        """
         self._lost ^= {event_id}
         if self._last_switch == (event_id, offset):
             self._unexplained.add((event_id, offset))

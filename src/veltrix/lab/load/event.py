@@ -52,7 +52,7 @@ class LoadEvent:
 
 
 def event_id_in_path(path: str) -> str | None:
-    """Return the event in a URL's path, if there is one."""
+    """Return the event id in a URL's path, if there is one."""
     match = _EVENT_PATH.fullmatch(path)
     return match[1] if match else None
 

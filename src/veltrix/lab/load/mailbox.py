@@ -44,14 +44,14 @@ class ExpectedMails:
 
 def expected_mails(history: History) -> dict[str, ExpectedMails]:
     """Return the expected mails by canonical address: one each for decision, promotion and cancellation."""
-    status = {row.id: row.status for row in history.ledger or ()}
+    status_by_registration = {row.id: row.status for row in history.ledger or ()}
     expected: dict[str, ExpectedMails] = {}
     for command in history.commands.values():
         answer = command.answer
-        before = expected.get(canonical_address(command.first.email), ExpectedMails(0, 0))
+        so_far = expected.get(canonical_address(command.first.email), ExpectedMails(0, 0))
         if answer is None:  # unknown outcome: at most a waitlist mail and a promotion mail
             expected[canonical_address(command.first.email)] = ExpectedMails(
-                before.minimum, before.maximum + 2
+                so_far.minimum, so_far.maximum + 2
             )
             continue
         if answer.refusal:
@@ -59,11 +59,11 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
         minimum = maximum = 1
         maximum += command.first.unpaid_ns / 1e6 >= limits.PAYMENT_REQUEST_DELAY_MS
         if command.first.kind is not Kind.CANCEL and answer.status == "waitlisted":
-            final_status = status.get(answer.registration)
+            final_status = status_by_registration.get(answer.registration)
             minimum += final_status in ("confirmed", "held")
             maximum += final_status != "waitlisted"
         expected[canonical_address(command.first.email)] = ExpectedMails(
-            before.minimum + minimum, before.maximum + maximum
+            so_far.minimum + minimum, so_far.maximum + maximum
         )
     return expected
 
@@ -126,7 +126,7 @@ class SpooledMail:
 async def wait_for_mails(
     history: History, spools: tuple[Path, ...], progress: ProgressListener, timeout_s: float
 ) -> list[str]:
-    """Wait until everybody in this run has the expected mails. Return what is wrong at the end."""
+    """Wait until everybody has the expected mails, or until the timeout. Describe each wrong mail count."""
     people = {canonical_address(attempt.email) for attempt in history.attempts}
     expected_by_address = expected_mails(history)
     progress.phase("telling", len(expected_by_address))

@@ -98,7 +98,10 @@ _NAMES_BY_LOCALE: Final = [
 
 
 def draw_person(random: Random, number: int, tag: str, ticket_count: int) -> Person:
-    """Generate a random person with `seats - 1` companions. `tag` and `number` make the address unique."""
+    """Generate a random person with `ticket_count - 1` companions.
+
+    `tag` and `number` make the address unique.
+    """
     locale, given_names, family_names = random.choice(_NAMES_BY_LOCALE)
     given, given_latin = random.choice(given_names)
     family, family_latin = random.choice(family_names)

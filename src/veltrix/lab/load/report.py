@@ -136,9 +136,8 @@ def _span_s(first_ns: int, attempts: Iterable[Attempt]) -> float:
 
 
 def _lateness(attempts: tuple[Attempt, ...], late_ms: float) -> Lateness | None:
-    first_attempts = [
-        attempt for attempt in attempts if not attempt.previous_attempts
-    ]  # retries are not scheduled
+    # Retries have no scheduled time, so they cannot be late.
+    first_attempts = [attempt for attempt in attempts if not attempt.previous_attempts]
     delays_ns = [
         attempt.sent_ns - attempt.intended_ns for attempt in first_attempts if attempt.intended_ns is not None
     ]
@@ -205,8 +204,7 @@ class LoadReport:
 
     @property
     def verdict(self) -> Verdict:
-        """Return the verdict: any violation is a FAIL; a load generator that was too slow makes the figures
-        INVALID."""
+        """FAIL if any check found a violation, INVALID if the load generator was too slow, otherwise PASS."""
         tolerated = {"unanswered"} if self.options.tolerate_unanswered else set()
         failed = [finding for finding in self.findings if finding.breaches and finding.check not in tolerated]
         note = f"reduced: {self.reduction_note}" if self.reduction_note else ""

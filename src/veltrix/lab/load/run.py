@@ -395,7 +395,7 @@ def is_decided(request: Request) -> bool:
 
 
 def location_in(request: Request) -> str:
-    """Return where a 202 says that the decision will be."""
+    """Return the URL to poll for the decision, as named by a 202 response. Empty if it names none."""
     if request.location:
         return request.location
     try:
@@ -405,7 +405,7 @@ def location_in(request: Request) -> str:
 
 
 def attempts_of(scripts: list[Script]) -> tuple[Attempt, ...]:
-    """Return everything that was sent, in the order of sending."""
+    """Return an `Attempt` for each request that was sent, in the order of sending."""
     sent = [request for script in scripts for request in script.requests() if request.sent_ns]
     sent.sort(key=lambda request: request.sent_ns)
     return tuple(_attempt(number, request) for number, request in enumerate(sent))

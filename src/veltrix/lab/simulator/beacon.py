@@ -1,4 +1,4 @@
-"""A fake of the public randomness beacon (drand quicknet) used in ticket draws.
+"""A fake of the public randomness beacon (drand quicknet) used in draws.
 
 Its signatures are plain hashes, which are cheap to verify.
 """

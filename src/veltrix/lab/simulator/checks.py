@@ -208,13 +208,13 @@ async def _all_records(log: Log, partition: int) -> list[LogRecord]:
 
 
 def _confirmed_by_organizer(exchanges: Iterable[Exchange]) -> set[str]:
-    """Return the registrations that an organizer asked to confirm, which uses the id instead of a link."""
+    """Return the registrations that an organizer asked to confirm. Only organizers put the id in the path."""
     paths = (exchange.path for exchange in exchanges if exchange.path.startswith("/v1/registrations/reg_"))
     return {path.split("/")[3] for path in paths if path.endswith("/confirm")}
 
 
 async def _check_draws(run: FinishedRun, lists: Mapping[str, ClosedEntryList]) -> list[str]:
-    """Check the draws (ticket lotteries) whose entry lists were closed."""
+    """Check the draws whose entry lists were closed."""
     facts = list(run.facts)
     notices = [entry.notice for entry in cast(Any, run.cluster.engines.notices).entries]
     violations = [
@@ -284,7 +284,7 @@ async def _check_reserved_seats(run: FinishedRun) -> list[str]:
 
 
 async def _check_courses(run: FinishedRun) -> list[str]:
-    """Check approval, invitations, guests, days and the link to join."""
+    """Check the approvals, invitations, guests, days and join links of courses."""
     cluster, facts = run.cluster, list(run.facts)
     notices = [entry.notice for entry in cast(Any, cluster.engines.notices).entries]
     violations = [
@@ -293,7 +293,8 @@ async def _check_courses(run: FinishedRun) -> list[str]:
         *leaked_join_links(facts, notices, cluster.mailbox.sent),
         *tickets_of_applicants(run.exchanges),
     ]
-    paths = {exchange.path for exchange in run.exchanges}  # the invitees of errands are not recorded
+    # Skip events whose invitations were sent through the API, because `cluster.invitees` lacks those people.
+    paths = {exchange.path for exchange in run.exchanges}
     for records in run.partitions.values():
         log = await _all_records(cluster.engines.log, records.partition)
         commands = {record.offset: decode_command(record.value) for record in log}
@@ -557,9 +558,8 @@ def _appended_although_shed(
     for index, exchange in enumerate(attempts):
         if not exchange.was_shed:
             return
-        if not any(
-            other.sent_s <= appended_s for other in attempts[index + 1 :]
-        ):  # `<=`, because a retry can be sent at the instant of the append
+        # The comparison is `<=` because a retry can be sent at the instant of the append.
+        if not any(other.sent_s <= appended_s for other in attempts[index + 1 :]):
             yield (
                 f"{exchange.key} was turned away at {exchange.received_s} s, and "
                 f"{decision.command} was appended"

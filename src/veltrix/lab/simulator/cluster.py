@@ -168,7 +168,7 @@ class _ObservedNotices(MemoryNotices):
 
 
 class _NotSimulated:
-    """Stands for webhook endpoints and the tests of mail accounts, which no simulated organizer uses."""
+    """A stub for the ports that call webhooks and test mail accounts, which no simulated organizer uses."""
 
     def __getattr__(self, name: str) -> Any:
         raise NotImplementedError(f"{name} needs a server that the simulator does not have")

@@ -108,7 +108,7 @@ class Elections:
         reply(states, None)
 
     def hand_over(self, resource: str) -> bool:
-        """Ask the owner to release the resource gracefully, as when partitions are rebalanced."""
+        """Ask the owner to release the resource, as in a rebalancing. Return False if there is no owner."""
         queue = self._queues.get(resource)
         if not queue or queue[0].granted != resource:
             return False
@@ -258,7 +258,7 @@ class SimCoordinator:
                 continue
 
     async def _enter(self, claim: Claim) -> tuple[str, Term]:
-        """Join the queues and wait for a grant. Returns no resource when it has to join again."""
+        """Join the queues and wait for a grant. An empty resource name means: join again."""
         waiting = self._waiting[claim.id] = self._network.loop.create_future()
         try:
             granted: tuple[str, Term] = await self._call(self._elections.enter, _copy(claim))

@@ -1,6 +1,4 @@
-"""The simulator's workload for draws (ticket lotteries): entrants, their organizer, and a randomness
-beacon that may fail.
-"""
+"""The simulator's workload for draws: entrants, their organizer, and a randomness beacon that may fail."""
 
 from __future__ import annotations
 
@@ -72,7 +70,7 @@ def _organizer_requests(
     ticket_type = {"category": random.choice(TICKET_TYPES)}
     friend = {"contact": {"name": "Flo", "email": f"friend{number}@example.org"}}
     status_action = "cancel" if random.random() < 0.05 else random.choice(["open", "open", "close"])
-    without_body = (
+    actions_without_body = (
         "cancel",
         "confirm",
         "release",
@@ -98,7 +96,7 @@ def _organizer_requests(
         ("POST", f"{order_path}/cancel", ticket_number),
         ("POST", f"{order_path}/extend", {"ttl_s": 600}),
         ("POST", f"{order_path}/payments", {"amount_minor": TICKET_PRICE_MINOR}),
-        *(("POST", f"{order_path}/{action}", {}) for action in without_body),
+        *(("POST", f"{order_path}/{action}", {}) for action in actions_without_body),
     ]
 
 

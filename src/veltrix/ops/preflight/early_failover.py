@@ -35,7 +35,11 @@ async def _read_state(config: Config) -> ClusterState:
 
 
 def judge_early_failover(state: ClusterState) -> list[CheckResult]:
-    """Return nothing unless Patroni has the nodes that early failover needs. Having it off is a choice."""
+    """Return the check result for early failover.
+
+    It is no warning if early failover is off, because an operator may choose that. If it is off and the
+    cluster does not have the number of nodes that it needs, the list is empty.
+    """
     from veltrix.app.problems.failover import diagnose_suspension
 
     if suspension := diagnose_suspension(state):

@@ -21,7 +21,7 @@ _NAME: Final = "maintenance"
 async def examine_maintenance(config: Config, wait_s: float = 0.0) -> list[CheckResult]:
     """Return the reasons against stopping a host that remain after `wait_s`, followed by the verdict.
 
-    Disks count, because the other hosts keep more WAL while one is away.
+    Low disk space is such a reason, because the other hosts keep more WAL while one host is stopped.
     """
     try:
         reasons = await _reasons_against_stopping(config, time.monotonic() + wait_s)

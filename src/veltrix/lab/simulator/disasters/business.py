@@ -1,7 +1,7 @@
 """The workload of disaster simulations: customers of a course, workshops, passes and single events.
 
-Between actions, each customer waits until just before one of the disaster's key times , so that
-requests and background work are in progress when the disaster strikes.
+Between actions, each customer waits until just before one of the disaster's key times (such as its start
+and its end), so that requests and background work are in progress when the disaster strikes.
 """
 
 from __future__ import annotations
@@ -78,17 +78,18 @@ class EventsOnSale:
 
 
 async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> EventsOnSale:
-    """Set the organizer up while everything is healthy."""
-    dice = cluster.chance.dice("offers")
-    ask = Workload(cluster, dice, headers).ask
+    """Set up the organizer's payments, invoices, events and passes, before the disaster begins."""
+    random = cluster.chance.dice("offers")
+    ask = Workload(cluster, random, headers).ask
     await ask("PUT", "/v1/payment-account", PAYMENT_ACCOUNT, headers)
     await ask("PUT", "/v1/invoice-details", SELLER, headers)
     pottery = (
-        occurrence_spec("pottery", dice.choice([8, 100]), TICKET_PRICE_MINOR) | _PAYMENT_AND_REFUND_SETTINGS
+        occurrence_spec("pottery", random.choice([8, 100]), TICKET_PRICE_MINOR) | _PAYMENT_AND_REFUND_SETTINGS
     )
     _, course = await publish_series(ask, headers, pottery, only_together=True)
     workshop = (
-        occurrence_spec("workshop", dice.choice([3, 100]), TICKET_PRICE_MINOR) | _PAYMENT_AND_REFUND_SETTINGS
+        occurrence_spec("workshop", random.choice([3, 100]), TICKET_PRICE_MINOR)
+        | _PAYMENT_AND_REFUND_SETTINGS
     )
     _, workshops = await publish_series(ask, headers, workshop, changeable_until=0)
     events = []
@@ -102,7 +103,7 @@ async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> EventsOnS
         await ask("POST", f"/v1/events/{event['id']}/open", None, headers)
         events.append(event["id"])
     return EventsOnSale(
-        course, workshops, events[0], events[1], await create_pass_holders(dice, ask, headers)
+        course, workshops, events[0], events[1], await create_pass_holders(random, ask, headers)
     )
 
 
@@ -280,8 +281,8 @@ class DisasterWorkload:
         await self.ask(random, f"/v1/events/{concert}/{operation}", body, self.headers)
 
     async def _book_course(self, random: LightRandom, payment: str) -> str | None:
-        dates = [{"event": event, "seats": _ONE_TICKET} for event in self.offers.course]
-        booking = await self.ask(random, "/v1/bookings", self._order(payment) | {"dates": dates})
+        occurrences = [{"event": event, "seats": _ONE_TICKET} for event in self.offers.course]
+        booking = await self.ask(random, "/v1/bookings", self._order(payment) | {"dates": occurrences})
         return None if booking is None else random.choice(booking["dates"])["link"]
 
     async def _register(self, random: LightRandom, event: str, payment: str) -> Any:

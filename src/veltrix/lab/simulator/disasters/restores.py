@@ -42,7 +42,8 @@ from veltrix.ports.vault import Vault
 RESTORES: Final = ("restore", "database_restore")
 """The kinds of restore.
 
-In `database_restore`, as in a cluster, the log, published facts and vault survive.
+`restore` reverts all stores. `database_restore` keeps the log, the published facts and the vault, as the
+restore of a cluster's database does.
 """
 LOST_PERIOD_S: Final = 8.0
 """How long sales continue after the backup. The restore loses this period."""

@@ -63,10 +63,11 @@ class Deployment:
     def run(self, playbook: str, **options: str) -> None:
         """Generate the hosts' files, and run a playbook."""
         if not (self.directory / HOSTS_FILE).exists():
-            # Generating fixes the hosts' names, so a typing mistake has to show before.
+            # Generating the files makes the hosts' names permanent, so look for typing mistakes first.
             self._run_ansible("inspect", {"operation": playbook, **options})
         credentials = self.credentials
-        credentials.passwords.save(credentials.directory)  # stores what release 1.0.0 derived
+        # This also stores the passwords that release 1.0.0 derived instead of storing them.
+        credentials.passwords.save(credentials.directory)
         if self.inputs.public_certificate is None:
             create_acme_account(credentials.directory)
         write_private(self.directory, {GRAFANA_PASSWORD_FILE: f"{credentials.password('grafana')}\n"})

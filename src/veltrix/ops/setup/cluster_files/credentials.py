@@ -129,7 +129,7 @@ def _certificate_builder(
         subject_name=subject,
         public_key=key.public_key(),
         serial_number=x509.random_serial_number(),
-        not_valid_before=now - timedelta(days=1),  # clocks differ
+        not_valid_before=now - timedelta(days=1),  # in case a host's clock is behind
         not_valid_after=now + timedelta(days=days),
     ).add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
 
