@@ -30,10 +30,10 @@ from veltrix.ports.system import Clock
 _log = get_logger("checker")
 
 _CHECK_INTERVAL_S: Final = 5.0
-CHECK_SAMPLE: Final = 500
-CHECK_EVENTS: Final = 10
-CHECK_TICKETS_PER_S: Final = 4_000  # so that large events cost no more than small ones
-CHECK_NOTICES: Final = 20
+CHECK_SAMPLE: Final = 500  # how many of a partition's newest decisions and facts are checked for gaps
+CHECK_EVENTS: Final = 10  # a round checks this many recently changed events, and as many in rotation
+CHECK_TICKETS_PER_S: Final = 4_000  # the highest average rate of counting tickets, which limits the load
+CHECK_NOTICES: Final = 20  # the number of facts per round whose notices are checked, over all partitions
 
 RESOURCE: Final = "checker"
 _LOGGED_MAX: Final = 1_000
@@ -165,13 +165,13 @@ class Checker:
                 continue
             self._check_progress(head)
             await self._check_gaps(partition)
-            # Facts are published up to `head.relayed_seq`, and have their notices up to `planned`.
-            planned = await self.notices.position(partition)
-            unplanned[partition] = max(0, head.relayed_seq - planned)
-            after = max(0, min(planned, head.relayed_seq) - limit)
-            facts = await self.queries.facts(partition, after, limit)
+            # Facts are published up to `head.relayed_seq`, and have their notices up to `planned_seq`.
+            planned_seq = await self.notices.position(partition)
+            unplanned[partition] = max(0, head.relayed_seq - planned_seq)
+            after_seq = max(0, min(planned_seq, head.relayed_seq) - limit)
+            facts = await self.queries.facts(partition, after_seq, limit)
             recent_events.update(numbered.fact.event for numbered in facts)
-            await self._check_notices([numbered for numbered in facts if numbered.seq <= planned])
+            await self._check_notices([numbered for numbered in facts if numbered.seq <= planned_seq])
         self.metrics.unplanned(dict(unplanned))
         await self._check_balances(sorted(recent_events)[-CHECK_EVENTS:])
 

@@ -88,9 +88,9 @@ class _SummedProcessCollector(Collector):
     def collect(self) -> Iterable[ExposedMetric]:
         """Return the process metrics, summed over all processes."""
         metrics = list(ProcessCollector(registry=None).collect())
-        for process in self._other_pids():
+        for pid in self._other_pids():
             # The library expects a function that returns the process id.
-            other_metrics = ProcessCollector(pid=partial(int, process), registry=None).collect()
+            other_metrics = ProcessCollector(pid=partial(int, pid), registry=None).collect()
             values = {sample.name: sample.value for metric in other_metrics for sample in metric.samples}
             for metric in metrics:
                 metric.samples = [

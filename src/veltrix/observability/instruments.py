@@ -56,9 +56,9 @@ def decades(first: float, last: float, steps: tuple[float, ...]) -> tuple[float,
 
 
 COARSE_S: Final = decades(0.0001, 10.0, (1.0, 2.5, 5.0))
-# Ten per decade, for important metrics: percentiles are accurate to a tenth.
+# Ten buckets per power of ten, for important metrics. Their percentiles are accurate to about a tenth.
 FINE_S: Final = decades(0.0001, 10.0, (1.0, 1.25, 1.6, 2.0, 2.5, 3.15, 4.0, 5.0, 6.3, 8.0))
-# Ten per decade up to minutes, with a bound at 60 s for the objective of notices.
+# Ten buckets per power of ten, up to 1,000 s. The objective for notice delivery needs the bound at 60 s.
 MINUTES_S: Final = decades(0.001, 1000.0, (1.0, 1.25, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 6.0, 8.0))
 SIZES: Final = (1.0, 2.0, 5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0)
 
@@ -100,7 +100,7 @@ def histogram(
     return Metric(f"veltrix_{name}", Type.HISTOGRAM, unit, group, meaning, labels, buckets, known)
 
 
-# Limit of label values per metric; further ones are counted as OTHER.
+# The maximum number of label combinations per metric. Further combinations are counted as OTHER.
 CHILDREN_MAX: Final = 2_000
 OTHER: Final = "(other)"
 

@@ -3,9 +3,9 @@
     log = get_logger("processing")
     log.info("batch_committed", partition=0, offset=41, event=event_id)
 
-The name is in snake_case and says what happened. `fields.py` lists the keys of fields. The key `event` is an
-event that people register for; the name is `message` in the output. structlog reserves `event` for
-the name, so it only renders the console format.
+The name is in snake_case and says what happened. `fields.py` lists the keys of fields. The field `event`
+holds the id of an event that people register for, so the name is written under the key `message`. structlog
+reserves `event` for the name, and is therefore used only to render the console format.
 
 Before `configure`, warnings and errors go to the standard library's logging. A call below the level costs one
 comparison.

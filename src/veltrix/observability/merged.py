@@ -86,11 +86,11 @@ def _add(values: Values, families: Mapping[str, AnyFamily]) -> None:
     for name in values.keys() & families.keys():
         family = families[name]
         for labels, value in values[name]:
-            known = labels in family
+            has_value = labels in family
             child = family.child(*labels)
             if isinstance(child, Number):
                 assert isinstance(value, float | int), name
-                child.value = _combine(name, child.value, value) if known else value
+                child.value = _combine(name, child.value, value) if has_value else value
             else:
                 assert isinstance(value, tuple), name
                 child.counts = [left + right for left, right in zip(child.counts, value[0], strict=True)]

@@ -56,7 +56,7 @@ class Readings:
     def register_family(
         self, family: Family[Number], read: Callable[[], Mapping[tuple[str, ...], float]]
     ) -> None:
-        """Register the function that reads all values of a metric by labels; missing labels are dropped."""
+        """Register the function that reads all values of a metric. Labels that it omits are dropped."""
         self._tables.append((family, read))
 
     def refresh(self) -> None:
@@ -392,9 +392,8 @@ class Metrics(EngineMetrics):
         key = (route, method, status // 100)
         counter_and_histogram = self._request_metrics.get(key)
         if counter_and_histogram is None:
-            self._requests.child(
-                route, method, "5xx"
-            )  # export 0 first, so that a rate sees the first failure
+            # Export the count of failures as 0 from the start, so that a rate sees the first failure.
+            self._requests.child(route, method, "5xx")
             counter_and_histogram = (
                 self._requests.child(route, method, f"{status // 100}xx"),
                 self._request_seconds.child(route, method),
@@ -582,8 +581,9 @@ class Metrics(EngineMetrics):
         """A delivery attempt ended."""
         if channel not in self._channels:
             self._channels.add(channel)
-            for sent in SendOutcome:  # export 0 first, so that an alert sees the first unknown one
-                self._attempts.child(channel, sent.value)
+            # Export all counts as 0 from the start, so that an alert sees the first unknown outcome.
+            for possible_outcome in SendOutcome:
+                self._attempts.child(channel, possible_outcome.value)
         self._attempts.child(channel, outcome).add()
         self._attempt_seconds.observe(seconds)
 

@@ -1,4 +1,4 @@
-"""Summarizes the audit log by author and operation, so that an operator can recognize a thief's work."""
+"""Summarizes the audit log by author and operation, so that an operator can spot a stolen credential."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Activity:
     first_at: str
     count: int = 0
     targets: list[str] = field(default_factory=list)
-    """The first things that were changed or created."""
+    """The targets of the first few uses: what they changed or created."""
 
     def __str__(self) -> str:
         targets = [*self.targets, "…"] if self.count > len(self.targets) > 0 else self.targets
@@ -40,8 +40,10 @@ def summarize_activity(entries: Iterable[Record[AuditLogRecord]]) -> list[Activi
     for record in sorted(entries, key=lambda record: record.position):
         entry, document = record.value, record.document
         first_at = format_timestamp(document.created_ms)
-        first = Activity(document.organizer, entry.by, printable(entry.name), entry.operation, first_at)
-        activity = activities.setdefault((entry.by, entry.operation), first)
+        new_activity = Activity(
+            document.organizer, entry.by, printable(entry.name), entry.operation, first_at
+        )
+        activity = activities.setdefault((entry.by, entry.operation), new_activity)
         activity.count += 1
         if entry.target and len(activity.targets) < _TARGETS_SHOWN:
             activity.targets.append(printable(entry.target))

@@ -115,7 +115,7 @@ async def audit(
     Raises `Mismatch` if the log is shorter than the ledger.
     """
     target = replayed or MemoryLedger(clock=_NoClock())
-    # An open generator would fail when the event loop closes.
+    # Close the generator explicitly, because one that is still open fails when the event loop closes.
     async with aclosing(ledger.rows()) as stored_rows:
         return await _replay_and_compare(log, ledger, stored_rows, target, step, on_fact)
 
@@ -170,7 +170,10 @@ async def _replay_and_compare(
 
 
 def _without_losable_vat(row: Row | None, losses: VatLosses) -> Row | None:
-    """Remove a VAT history from an event's row, if the history is correct but need not have been stored."""
+    """Return the row without its event's VAT history, if the stored event may lack it (see `VatLosses`).
+
+    Only a correct history is removed, so that a wrong one still counts as a difference.
+    """
     if row is None or row[0] != "events" or not (event := losses.events.get(str(row[1][0]))):
         return row
     complete, lost = encode_stored_spec(event), encode_stored_spec(without_vat_history(event))

@@ -126,7 +126,8 @@ async def _back_up(
         try:
             created.extend(_create_incomplete(directory / name, locks) for directory in parents)
             report = await _copy_and_audit(config, created[-1], created[0], step, audited=audited)
-            for number, directory in enumerate(parents):  # keys first: the final name means complete
+            # The keys are renamed first, because the backup counts as complete once its data is renamed.
+            for number, directory in enumerate(parents):
                 created[number] = created[number].rename(directory / name)
                 sync_directory(directory)
         except BaseException:  # a full disk would otherwise stay full
@@ -164,7 +165,7 @@ def _new_name(parents: list[Path]) -> str:
 
 
 def _create_incomplete(directory: Path, locks: ExitStack) -> Path:
-    """The new directory for an unfinished backup, locked so that no other backup removes it."""
+    """Create and return the directory of an unfinished backup, locked so that no other backup removes it."""
     unfinished = directory.with_name(f"{directory.name}{INCOMPLETE}")
     unfinished.mkdir(mode=0o700)
     with suppress(Unavailable):  # some network file systems have no locks
@@ -319,7 +320,11 @@ def _in_use(directory: Path) -> bool:
 
 
 def _remove_old(parents: list[Path], keep: int) -> int:
-    """Remove the backups that are older than the last `keep` good ones, with their keys. `keep` remain."""
+    """Remove old backups with their keys, and return how many were removed.
+
+    The last `keep` complete backups stay, as do the last `keep` that did not fail an audit, and all that are
+    newer than any of these.
+    """
     complete = [name for name, directory in _backups(parents[-1]) if (directory / MANIFEST_FILE).is_file()]
     good = [name for name in complete if not (parents[-1] / name / _FAILED_AUDIT).exists()]
     oldest_kept = min(good[-keep:] + complete[-keep:], default="")

@@ -34,7 +34,7 @@ _AUDIT_JOBS_DUE_MS: Final = 3_600_000  # a job that is due within this time coun
 _AUDIT_JOBS_MAX: Final = 10_000
 
 _SUMS: Final = "sums of "
-"""The prefix of the state key that stores a registration's sums. The converter's keys have no prefix."""
+"""The prefix of the state key that stores a registration's sums. It avoids a clash with other states."""
 _decode_sums = msgspec.msgpack.Decoder(dict[tuple[str, str, int, Pot], int]).decode
 
 

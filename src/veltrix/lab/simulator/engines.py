@@ -174,7 +174,7 @@ class SimLedger:
         return await self._read_primary(lambda: self._ledger.erasures(partition, after_offset, limit))
 
     async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
-        """Return the state that a batch needs."""
+        """Return the state that deciding a batch of commands needs."""
         return await self._read(lambda ledger: ledger.load(partition, needs))
 
     async def large_events(self, partition: int) -> list[str]:

@@ -168,7 +168,7 @@ LOWERED_DRAW_LIMITS: Final[dict[str, tuple[float, ...]]] = {
     "DRAWN_PER_DECISION": (1, 1, 3, limits.DRAWN_PER_DECISION),
     "BEACON_GIVE_UP_AFTER_MS": (1_000,),
 }
-"""The limits for every run with draws (ticket lotteries).
+"""The limits for every run with draws.
 
 They split even a small draw into many steps, and let the organizer stop waiting for the beacon early.
 """

@@ -63,7 +63,7 @@ def load_script() -> Script:
 
 
 class Errands:
-    """Runs errands until a step is refused or unanswered. `headers` carry a key with all scopes."""
+    """Runs errands, each until a step is refused or unanswered. `headers` carry the organizer's API key."""
 
     def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
         self._cluster = cluster

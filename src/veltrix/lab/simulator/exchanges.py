@@ -19,7 +19,7 @@ from veltrix.lab.simulator.cluster import Cluster, Host, SimResponse
 
 NO_KEY_PREFIX: Final = "no key, request"
 BUYER: Final = "buyer"
-"""The client that pays online. It gives up after a few tries."""
+"""The name of the clients that give up after a few tries, instead of retrying once the faults have ended."""
 ERRAND_KEY_PREFIX: Final = "errand-"
 """The prefix of the idempotency keys of `errands.py`. Other clients leave those registrations alone."""
 _OVERLOAD_CODES: Final = ("overloaded", "event_busy")

@@ -80,9 +80,9 @@ FEATURES: Final = {
 - `invoices`: online buyers request invoices.
 - `bookings`: online buyers book several events together.
 - `cards`: online buyers have passes for several visits.
-- `rebookings`: online buyers move tickets to another date of a series.
-- `courses`: two more events have days, approval, invitations, guests, a link to join and a limit on unpaid
-  seats. They need the newest rules, so these runs have no rolling upgrade.
+- `rebookings`: online buyers move tickets to another occurrence of a series.
+- `courses`: two more events have days, approval, invitations, guests, a join link and a limit on unpaid
+  tickets. They need the newest rules, so these runs have no rolling upgrade.
 - `draws`: two more events have a draw. These runs have no courses, and no rolling upgrade either.
 - `slots`: one more event has time slots. These runs have no rolling upgrade.
 - `spots`: one more event has reserved seats. These runs have no rolling upgrade.
@@ -116,11 +116,11 @@ _FIRST_SEEDS: Final = {
 
 
 def features_of(seed: int) -> frozenset[str]:
-    """Return what the run of a seed has: some of `FEATURES`, or `disaster` and one of `DISASTERS`."""
+    """Return the features of a seed's run: some of `FEATURES`, or `disaster` and one of `DISASTERS`."""
     chance = RandomStreams(seed)
-    # `dice(name)` returns an independent random generator for each name.
-    if seed >= FIRST_DISASTER_SEED and (dice := chance.dice("which disaster")).random() < DISASTERS_SHARE:
-        return frozenset({"disaster", dice.choice(DISASTERS)})
+    # `chance.dice(name)` returns an independent random generator for each name.
+    if seed >= FIRST_DISASTER_SEED and (random := chance.dice("which disaster")).random() < DISASTERS_SHARE:
+        return frozenset({"disaster", random.choice(DISASTERS)})
     features = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
     features -= {name for name, first_seed in _FIRST_SEEDS.items() if seed < first_seed}
     for name, required in _REQUIRED_FEATURE.items():
@@ -167,7 +167,7 @@ class Run:
         """Return the result for `--json`, without the plan: a scenario file has that."""
         values = asdict(self)
         del values["plan"]
-        values["reached"] = dict(self.reached)  # `asdict` counts the pairs of a Counter
+        values["reached"] = dict(self.reached)  # `asdict` would garble a Counter
         return {"verdict": "PASS" if self.passed else "FAIL", **values}
 
 
@@ -339,11 +339,11 @@ async def _create_buyers(
     if "bookings" in features:
         buyers.booking_dice, buyers.ticket_types = cluster.chance.dice("dates"), workload.ticket_types
     if "cards" in features:
-        dice = cluster.chance.dice("people with cards")
-        buyers.pass_holders = await create_pass_holders(dice, workload.ask, workload.headers)
+        random = cluster.chance.dice("people with cards")
+        buyers.pass_holders = await create_pass_holders(random, workload.ask, workload.headers)
     if "rebookings" in features:
-        dice = cluster.chance.dice("series")
-        buyers.occurrences = await rebookable_occurrences(dice, workload.ask, workload.headers)
+        random = cluster.chance.dice("series")
+        buyers.occurrences = await rebookable_occurrences(random, workload.ask, workload.headers)
     return buyers
 
 

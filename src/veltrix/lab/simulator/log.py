@@ -109,7 +109,7 @@ class LogEngine(MemoryLog):
             self._unacknowledged.append([])
             self._fetches.append([])
 
-    # -- request handlers ------------- ----------------------------------------------------------
+    # -- request handlers ------------------------------------------------------------------------
 
     def handle_append(self, partition: int, record: Record, reply: Reply) -> None:
         """Append a record. The answer comes when it is synced."""
@@ -139,7 +139,7 @@ class LogEngine(MemoryLog):
         try:
             end = len(self._records_of(partition))
             if not 0 <= offset <= end:
-                self._slice(partition, offset, limit)
+                self._slice(partition, offset, limit)  # raises the error for an offset outside the log
             records = self._visible_records(partition, offset, limit)
         except PortError as error:
             reply(None, error)
@@ -160,7 +160,7 @@ class LogEngine(MemoryLog):
         else:
             reply((0, self.high_watermarks[partition]), None)
 
-    # -- faults -------- -------------------------------------------------------------------------
+    # -- faults ----------------------------------------------------------------------------------
 
     def lose_tail(self) -> None:
         """Lose unsynced records, all or some of them: the power failed, or another broker leads."""

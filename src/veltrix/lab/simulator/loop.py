@@ -395,7 +395,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         else:
             _ = self.spawn(process, _close_generator(generator))
 
-    # -- asyncio's loop interface -- -------------------------------------------------------------
+    # -- asyncio's loop interface ----------------------------------------------------------------
 
     def time(self) -> float:
         """Return virtual seconds since the start."""
@@ -451,8 +451,10 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
             self.defects.append(f"{context.get('message', '')}: {type(error).__name__}: {error}")
 
     get_debug = staticmethod(bool)
-    """Return False: debug mode would read the real clock. (`bool()` is False, and this is called for every
-    future and task.)"""
+    """Return False, because debug mode would read the real clock.
+
+    asyncio calls this for every future and task, and `bool()` is a fast way to return False.
+    """
 
     def is_running(self) -> bool:
         """Return whether this is the running loop."""

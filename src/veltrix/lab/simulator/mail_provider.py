@@ -47,7 +47,7 @@ class MailProvider:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._dice = random = cluster.chance.dice("mail provider")
+        self._random = random = cluster.chance.dice("mail provider")
         self._quota = random.choice(_QUOTAS_PER_MINUTE)
         self._over_quota_response = random.choice(_OVER_QUOTA_RESPONSES)
         self._budget = random.choice((UNLIMITED, UNLIMITED, MailBudget(per_minute=self._quota)))
@@ -56,8 +56,9 @@ class MailProvider:
         self._attempts_by_minute = Counter[float]()
         self.reports_pending = 0
         self.refused: set[str] = set()
-        """The ids of the mails that were refused because of their recipient. Bounces are in `returned`."""
+        """The ids of the mails that were refused because of their recipient. This excludes bounces."""
         self.returned: set[str] = set()
+        """The ids of the mails that bounced."""
 
     async def find(self, organizer: str) -> MailAccount:
         return MailAccount("mail.example", 465, MailSecurity.TLS, "", "", "acme@example.org", self._budget)
@@ -89,7 +90,7 @@ class MailProvider:
     async def _bounce(self, mail: Mail, status: bytes) -> None:
         cluster = self._cluster
         engines = self._cluster.engines
-        await asyncio.sleep(self._dice.uniform(0, _BOUNCE_DELAY_MAX_S))
+        await asyncio.sleep(self._random.uniform(0, _BOUNCE_DELAY_MAX_S))
         handler = BounceHandler(
             cluster.notification_settings,
             engines.notices,

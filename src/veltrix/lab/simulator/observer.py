@@ -162,10 +162,12 @@ class EngineObserver:
 
     def _wrap_record(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def record(partition: int, after_seq: int, upto_seq: int, planned: Any) -> Any:
-            before = self._planned_seqs.get(partition, 0)
+            planned_seq_before = self._planned_seqs.get(partition, 0)
             result = await original(partition, after_seq, upto_seq, planned)
-            if upto_seq < before:
-                self.report([f"partition {partition}: the inbox went back from {before} to {upto_seq}"])
+            if upto_seq < planned_seq_before:
+                self.report(
+                    [f"partition {partition}: the inbox went back from {planned_seq_before} to {upto_seq}"]
+                )
             self._planned_seqs[partition] = upto_seq
             return result
 

@@ -61,7 +61,7 @@ async def create_pass_holders(
     dice: LightRandom, send_request: OrganizerAsk, headers: dict[str, str]
 ) -> PassHolders:
     """Create a series and sell its passes, before faults begin."""
-    series, dates = await publish_series(
+    series, occurrences = await publish_series(
         send_request, headers, occurrence_spec("course", capacity=3, price_minor=0)
     )
     offer = {"visits": 2, "months": 60, "price": FREE}
@@ -75,4 +75,4 @@ async def create_pass_holders(
             "POST", path, {"contact": contact, "seats": [{"category": "visits-2"}]}, headers
         )
         passes.append((response["link"], response["registration"]["seats"][0]["number"]))
-    return PassHolders(dice, passes, dates)
+    return PassHolders(dice, passes, occurrences)

@@ -136,7 +136,7 @@ class SimulatedProvider(WithoutBalance):
         return [page.refund_view(refund_id) for refund_id in page.refunds]
 
     def fail_refund(self, refund: str) -> bool:
-        """Mark a refund as returned by the bank. Return False if it does not exist."""
+        """Mark a refund as failed at the bank. Return False if it does not exist."""
         for page in self.pages.values():
             if refund in page.refunds:
                 page.refunds[refund] = ProviderRefund(refund, RefundState.FAILED, "the card is closed")

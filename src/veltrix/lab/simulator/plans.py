@@ -63,7 +63,7 @@ ERRANDS_SHARE: Final = 0.2
 DRAWS_SHARE: Final = 0.6
 """The share of clients that come for a draw, in runs with draws."""
 
-_CLIENT_DICE: ContextVar[LightRandom] = ContextVar("_DRAWN")
+_CLIENT_RANDOM: ContextVar[LightRandom] = ContextVar("_DRAWN")
 """The random number generator of the client that the current task simulates."""
 
 
@@ -139,8 +139,10 @@ class PlannedNemesis(Nemesis):
             self._begin(strike)
 
     async def end_faults(self) -> None:
-        """End all faults. Which hosts stay broken has its own random stream, so it does not depend on earlier
-        faults."""
+        """End all faults.
+
+        A separate random stream chooses the hosts that stay broken, so earlier faults do not affect them.
+        """
         self._random = self._cluster.chance.stream("calm")
         await super().end_faults()
 
@@ -163,11 +165,11 @@ class PlannedWorkload(Workload):
     @property
     def random(self) -> LightRandom:
         """The random stream of the current client."""
-        return _CLIENT_DICE.get(self._default_dice)
+        return _CLIENT_RANDOM.get(self._default_random)
 
     @random.setter
     def random(self, random: LightRandom) -> None:
-        self._default_dice = random
+        self._default_random = random
 
     async def run(self, seconds: float) -> None:
         """Start the clients; return when each has its answer or gave up."""
@@ -180,7 +182,7 @@ class PlannedWorkload(Workload):
         def schedule_next(arrived: Visit | None = None) -> None:
             if arrived is not None:
                 name = f"{self.cluster.chance.seed}/visit/{arrived.number}"
-                clients.append(_start_with_dice(LightRandom(name), self._run_random_client()))
+                clients.append(_start_with_random(LightRandom(name), self._run_random_client()))
             visit = next(visits, None)
             if visit is not None:
                 loop.schedule_at(loop.outside, began_s + visit.at_s, schedule_next, visit)
@@ -252,8 +254,8 @@ def set_sites(buggify: Buggify, plan: Plan) -> None:
         buggify._streams[site] = chance
 
 
-def _start_with_dice(dice: LightRandom, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+def _start_with_random(dice: LightRandom, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     """Start a task with its own random stream."""
     context = copy_context()
-    context.run(_CLIENT_DICE.set, dice)
+    context.run(_CLIENT_RANDOM.set, dice)
     return asyncio.create_task(coroutine, context=context)

@@ -21,8 +21,11 @@ _SEAT_COUNTS_SUFFIX: Final = "/seats"
 def wrong_reads(
     exchanges: Sequence[Exchange], partitions: Mapping[int, PartitionRecords], lost_s: Sequence[float] = ()
 ) -> Iterator[str]:
-    """Find reads with impossible results. `lost_s` has the times of failovers that lost unreplicated writes;
-    only strong reads never show such writes."""
+    """Find reads with impossible results.
+
+    `lost_s` has the times of the failovers that lost unreplicated writes. An ordinary read may have shown
+    such a write, but a strong read must not.
+    """
     yield from wrong_registration_reads(exchanges, lost_s)
     yield from wrong_seat_counts(exchanges, lost_s)
     yield from wrong_receipts(exchanges, partitions)
@@ -112,8 +115,7 @@ def wrong_receipts(
 
 
 def wrong_registration_reads(exchanges: Sequence[Exchange], lost_s: Sequence[float] = ()) -> Iterator[str]:
-    """Find registrations that cannot be read after their answer, and reads that return an older version than
-    an earlier read."""
+    """Find created registrations that are not found, and reads that go back to an older version."""
     created_s: dict[str, float] = {}
     observed: dict[str, list[_Observation]] = defaultdict(list)
     for exchange in exchanges:

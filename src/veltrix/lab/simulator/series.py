@@ -15,6 +15,7 @@ POLLS: Final = 60
 Ask = Callable[[LightRandom, str, Any], Awaitable[Any]]
 """A function that retries a request until it gets a response, and returns None if it is refused."""
 OrganizerAsk = Callable[..., Awaitable[Any]]
+"""A function like `Workload.ask`, which sends a setup request that must succeed and returns the response."""
 
 
 def occurrence_spec(slug: str, capacity: int, price_minor: int) -> dict[str, Any]:
@@ -34,7 +35,7 @@ def occurrence_spec(slug: str, capacity: int, price_minor: int) -> dict[str, Any
 async def publish_series(
     ask: OrganizerAsk, headers: dict[str, str], first_event: dict[str, Any], **settings: Any
 ) -> tuple[str, list[str]]:
-    """Create a series while everything is healthy. Returns its id, and the events of its occurrences."""
+    """Create a series before the faults begin. Return its id and the event ids of its occurrences."""
     event = (await ask("POST", "/v1/events", first_event, headers))["id"]
     await ask("POST", f"/v1/events/{event}/open", None, headers)
     body = {"event": event, "rule": f"FREQ=DAILY;COUNT={OCCURRENCES}", "open": True, **settings}

@@ -67,12 +67,12 @@ PAYMENT_PAGE_S: Final = 3.0
 """The mean time that a client spends on the payment page. Some exceed their hold."""
 REFUND_SHARE: Final = 0.2
 CANCEL_TICKET_SHARE: Final = 0.3
-"""The share of buyers who give their tickets back."""
+"""The share of buyers who cancel a ticket."""
 RESCHEDULE_EVENT_SHARE: Final = 0.03
 CANCEL_EVENT_SHARE: Final = 0.01
 """The shares of payments after which the organizer reschedules or cancels the event."""
 CANCELLATIONS_AFTER_RESCHEDULE: Final = 5
-"""How many people give tickets back after the event was moved."""
+"""How many people cancel a ticket after the event was rescheduled."""
 WEBHOOK_COUNTS: Final = (0, 1, 1, 2)
 """The possible numbers of webhook deliveries per payment."""
 SETTLED_HORIZON_MS: Final = 900_000
@@ -196,14 +196,14 @@ def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
 
     The check of an expired order ends only at its next attempt, which can be an hour away.
     """
-    unpaid = {
+    unpaid_orders = {
         order
         for registration in registrations
         if _is_unpaid(registration)
         for order in orders_of(registration)  # a transferred ticket is on its buyer's invoice
     }
     requested = ((registration.id, order_awaiting_invoice(registration)) for registration in registrations)
-    return {f"{registration}/{order}" for registration, order in requested if order in unpaid}
+    return {f"{registration}/{order}" for registration, order in requested if order in unpaid_orders}
 
 
 def _payments_open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[str]:
@@ -278,7 +278,7 @@ class Buyers:
             await self._refund(random, registration_id, payment)
         elif roll < REFUND_SHARE + CANCEL_TICKET_SHARE:
             await self._cancel_ticket(random, order)
-            if random.random() < REFUND_SHARE:  # then the organizer gives everything back
+            if random.random() < REFUND_SHARE:  # the organizer then refunds everything
                 await self._request(
                     random, f"/v1/registrations/{registration_id}/money-returns", {}, self._headers
                 )
@@ -292,7 +292,7 @@ class Buyers:
         await self._request(random, f"/v1/registrations/{order['link']}/cancel", ticket)
 
     async def _book(self, random: LightRandom) -> None:
-        """Book all events together, and usually pay. Some clients then cancel one date or all dates."""
+        """Book all events together, and usually pay. Some clients then cancel one event or all of them."""
         self._counter += 1
         contact = {"name": "Dora", "email": f"dora{self._counter}@example.org"}
         dates = [
@@ -319,7 +319,7 @@ class Buyers:
     async def _rebook(self, random: LightRandom) -> None:
         """Buy tickets for an occurrence, and rebook them once or twice.
 
-        Some cancel a ticket before or meanwhile, and sometimes the organizer has cancelled the occurrence.
+        Some buyers cancel before or during the rebooking, and sometimes the occurrence is cancelled first.
         """
         self._counter += 1
         contact = {"name": "Rita", "email": f"rita{self._counter}@example.org"}
@@ -352,7 +352,7 @@ class Buyers:
             await self._request(random, f"/v1/registrations/{link}/cancel", {})
 
     async def _reschedule_event(self, random: LightRandom, event: str) -> None:
-        """Move the event to another day. Some people give their tickets back for the full price."""
+        """Move the event to another day. Some people then cancel a ticket for a full refund."""
         day = {"starts_at": f"2031-10-0{1 + random.randrange(3)}T19:00"}
         await self._request(random, f"/v1/events/{event}", day, self._headers, method="PATCH")
         await asyncio.gather(

@@ -31,7 +31,7 @@ TRIES: Final = 4
 BACKOFF_BASE_S: Final = 2.0
 BACKOFF_MAX_S: Final = 8.0
 BACKOFF_SHARE: Final = 0.9
-"""The share of clients with exponential backoff that respect Retry-After. The others do neither."""
+"""The share of retries that back off exponentially and respect Retry-After. The others come quickly."""
 BURST_SHARE: Final = 0.002
 """The share of clients that start a burst of registrations."""
 BURST_SIZES: Final = (10, 20, 40, 150)
@@ -130,9 +130,8 @@ class Workload:
         for request in undecided:
             until_s = self.cluster.loop.time() + DECISION_TIMEOUT_S
             while not request.is_final and self.cluster.loop.time() < until_s:
-                await self._ask_until_decided(
-                    request, max_attempts=40
-                )  # enough attempts to reach a process that is not paused
+                # These are enough attempts to reach a process that is not paused.
+                await self._ask_until_decided(request, max_attempts=40)
 
     def _spec(self, number: int) -> dict[str, Any]:
         random = self.random
@@ -526,8 +525,7 @@ HOLD_WAIT_MAX_S: Final = 700.0
 
 
 class Visitors:
-    """People who read registrations and seat counts, confirm a hold at the last moment, or register without a
-    key.
+    """People who read, confirm a hold at the last moment, or register without an idempotency key.
 
     `recent` has the latest requests that created a registration.
     """
@@ -580,7 +578,7 @@ class Visitors:
         await self._ask(name, random, "POST", f"/v1/registrations/{link}/confirm", {}, headers)
 
     async def _register_without_key(self, name: str, random: LightRandom) -> None:
-        """Register once without a key. After a 202, ask for the decision."""
+        """Register once without an idempotency key. After a 202, ask for the decision."""
         body = {
             "contact": {"name": name, "email": f"{name.replace(' ', '')}@example.org"},
             "seats": [{"category": "std"}],

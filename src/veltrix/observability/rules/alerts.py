@@ -141,7 +141,7 @@ PROCESSES: Final = Group(
 )
 
 
-# Enough for half a minute of registrations at full load.
+# This many reserved keys last for half a minute of registrations at full load.
 _KEYS_MIN: Final = limits.KEYS_RESERVED_LOW // 4
 
 # These limits are normally reached while many notices are sent.
@@ -232,7 +232,7 @@ INTAKE: Final = Group(
 )
 
 
-# From the partition's owner or, while there is none, estimated by registration.
+# These queries use the partition owner's figure or, without one, the registration service's estimate.
 UNDECIDED: Final = "veltrix_undecided_commands or veltrix_undecided_estimate"
 OLDEST_UNDECIDED_AGE: Final = "veltrix_oldest_undecided_seconds or veltrix_oldest_undecided_estimate_seconds"
 
@@ -404,7 +404,7 @@ NOTICES: Final = Group(
         Alert(
             name="VeltrixNoticesUnknown",
             severity=Severity.WARNING,
-            # From the store, as a process that crashes while sending cannot count the attempt.
+            # This gauge is read from the store, because a process that crashes while sending counts nothing.
             expr=(
                 "max(veltrix_notice_attempts_unknown)\n"
                 "- min_over_time(max(veltrix_notice_attempts_unknown)[30m:1m]) > 0"

@@ -447,7 +447,10 @@ def judge_files(loaded_config: LoadedConfig) -> Iterator[Finding]:
 
 
 def _is_mounted_by_kubernetes(path: Path) -> bool:
-    """Volumes and secrets belong to root, so a pod cannot change their modes. The pod has no other users."""
+    """Whether the file belongs to root, and this process runs in a Kubernetes pod as another user.
+
+    The pod cannot change the modes of such volumes and secrets, and has no other users who could read them.
+    """
     return "KUBERNETES_SERVICE_HOST" in os.environ and path.stat().st_uid == 0 != os.geteuid()
 
 

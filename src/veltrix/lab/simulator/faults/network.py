@@ -134,7 +134,7 @@ IN_FLIGHT_S: Final = 0.0008
 
 
 LINGER_S: Final = 0.1
-"""Time for the new owner to write something, if there is any work."""
+"""How long late writes stay held back after a takeover, so that the new owner can write first."""
 
 
 class LateWrites(Fault):
@@ -183,10 +183,11 @@ async def _delay_next_write(
     delay_s: float = 0.0,
     linger_s: float = 0.0,
 ) -> None:
-    """Hold back the next call of the ledger's `method` by one of `hosts`, until `linger_s` after another
-    process has taken over.
+    """Hold back the next call of the ledger's `method` by one of `hosts`, and all its later ledger calls.
 
-    With `delay_s`, that call passes, and the host's messages are held back from `delay_s` later.
+    The host is also cut off from the coordinator, so that it loses its partitions. Its calls are released
+    `linger_s` after another process has taken over. If `delay_s` is given, the call itself gets through,
+    and the isolation begins `delay_s` later.
     """
     network = context.cluster.network
     ledger_engine = context.cluster.engines.ledger

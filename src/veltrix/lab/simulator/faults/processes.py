@@ -69,8 +69,7 @@ class CrashLoop(Fault):
 
 
 class PowerLoss(Fault):
-    """A rack loses power: some processes stop, and the log loses unsynced records, perhaps not all of
-    them."""
+    """A rack loses power: some processes stop, and the log loses some or all of its unsynced records."""
 
     name = "power_loss"
     weight = 0.5

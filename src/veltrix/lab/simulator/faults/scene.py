@@ -46,8 +46,8 @@ class FaultContext:
     def override(self, target: Any, **values: Any) -> Generator[None]:
         """Set attributes for a while.
 
-        Where faults overlap the worst value applies: the greatest, or False for what is normally true. The
-        last fault to end restores the original value.
+        If several faults override the same attribute, the worst value applies: the greatest number, or False
+        for a flag. The last of these faults to end restores the original value.
         """
         for name, value in values.items():
             key = id(target), name

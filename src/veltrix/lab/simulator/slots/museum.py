@@ -32,7 +32,7 @@ def _event(random: LightRandom) -> dict[str, Any]:
             for key, (time, ticket_type) in _ROWS.items()
         ],
     }
-    if event["waitlist"] is None:  # the invariants of waitlists count places, not private slots
+    if event["waitlist"] is None:  # the waitlist checks cannot handle private (exclusive) slots
         event["programme"][0]["slots"] |= {"exclusive": True, "min_people": 2}
     return event
 

@@ -75,7 +75,7 @@ class Deployment:
         self._run_ansible(playbook, {"operation": playbook, **options})
 
     def _run_ansible(self, playbook: str, options: dict[str, str]) -> None:
-        """Ansible gets no secret as a variable, so it cannot print one."""
+        """Run a playbook, or raise `PlaybookFailed`. No variable holds a secret that Ansible could print."""
         program = _find_ansible()
         arguments = json.dumps(options)
         with TemporaryDirectory() as temporary:
@@ -111,7 +111,7 @@ class Deployment:
 
 @contextmanager
 def locked(directory: Path) -> Iterator[None]:
-    """Keep a second command from stopping another host at the same time."""
+    """Lock the cluster's directory, so that two commands cannot stop two hosts at the same time."""
     if not directory.is_dir():
         raise invalid_input(directory, "does not exist", "name the cluster's directory with --directory")
     descriptor = os.open(directory, os.O_RDONLY)

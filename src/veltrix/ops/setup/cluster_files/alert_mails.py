@@ -28,6 +28,7 @@ def omission_reason(settings: Settings) -> str:
 
 
 def email_configs(inputs: Inputs) -> list[object]:
+    """Return Alertmanager's `email_configs`. The list is empty if alert mails are unwanted or impossible."""
     if not _wants_mails(inputs.settings) or omission_reason(inputs.settings):
         return []
     smtp = inputs.settings["smtp"]
@@ -57,14 +58,17 @@ def _security_and_port(smtp: Settings) -> tuple[str, int]:
 
 
 def _addresses(settings: Settings) -> dict[str, str]:
-    """Omit the display names: for an accent in one, Alertmanager encodes the address too."""
+    """Return the bare `to` and `from` addresses.
+
+    Display names are omitted, because Alertmanager also encodes the address if the name has an accent.
+    """
     recipient = settings["alerts"]["mail_to"]
     mailboxes = {"to": recipient, "from": settings.get("notification", {}).get("sender", recipient)}
     return {field: mailable_email(parseaddr(mailbox)[1]) or "" for field, mailbox in mailboxes.items()}
 
 
 def _hello_name(host: str) -> str:
-    """Strict servers refuse Alertmanager's default, localhost."""
+    """Return the name for the SMTP greeting. Strict servers refuse Alertmanager's default, localhost."""
     try:
         return address_literal(host)
     except ValueError:

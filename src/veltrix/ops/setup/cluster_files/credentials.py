@@ -116,6 +116,7 @@ class Credentials:
 
 
 def _lasts(certificate: Path) -> bool:
+    """Return whether the certificate is valid for more than `_RENEWAL_DAYS`, and so needs no renewal."""
     expiry = x509.load_pem_x509_certificate(certificate.read_bytes()).not_valid_after_utc
     return expiry > datetime.now(UTC) + timedelta(days=_RENEWAL_DAYS)
 

@@ -46,7 +46,10 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def kafka_urls(self) -> list[str]:
-        """Apache's archive has every version but is slow, so the server for current releases comes first."""
+        """The URLs from which to download Kafka, in the order in which to try them.
+
+        Apache's archive has every version but is slow, so the server for current releases comes first.
+        """
         return (
             [_KAFKA_CURRENT_URL, self.kafka_url] if self.kafka_url == _KAFKA_ARCHIVE_URL else [self.kafka_url]
         )
