@@ -63,10 +63,11 @@ class Deployment:
     def run(self, playbook: str, **options: str) -> None:
         """Generate the hosts' files, and run a playbook."""
         if not (self.directory / HOSTS_FILE).exists():
-            # Generating fixes the hosts' names, so a typing mistake has to show before.
+            # Generating the files makes the hosts' names permanent, so look for typing mistakes first.
             self._run_ansible("inspect", {"operation": playbook, **options})
         credentials = self.credentials
-        credentials.passwords.save(credentials.directory)  # stores what release 1.0.0 derived
+        # This also stores the passwords that release 1.0.0 derived instead of storing them.
+        credentials.passwords.save(credentials.directory)
         if self.inputs.public_certificate is None:
             create_acme_account(credentials.directory)
         write_private(self.directory, {GRAFANA_PASSWORD_FILE: f"{credentials.password('grafana')}\n"})
@@ -74,7 +75,7 @@ class Deployment:
         self._run_ansible(playbook, {"operation": playbook, **options})
 
     def _run_ansible(self, playbook: str, options: dict[str, str]) -> None:
-        """Ansible gets no secret as a variable, so it cannot print one."""
+        """Run a playbook, or raise `PlaybookFailed`. No variable holds a secret that Ansible could print."""
         program = _find_ansible()
         arguments = json.dumps(options)
         with TemporaryDirectory() as temporary:
@@ -110,7 +111,7 @@ class Deployment:
 
 @contextmanager
 def locked(directory: Path) -> Iterator[None]:
-    """Keep a second command from stopping another host at the same time."""
+    """Lock the cluster's directory, so that two commands cannot stop two hosts at the same time."""
     if not directory.is_dir():
         raise invalid_input(directory, "does not exist", "name the cluster's directory with --directory")
     descriptor = os.open(directory, os.O_RDONLY)

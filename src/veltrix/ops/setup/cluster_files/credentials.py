@@ -116,6 +116,7 @@ class Credentials:
 
 
 def _lasts(certificate: Path) -> bool:
+    """Return whether the certificate is valid for more than `_RENEWAL_DAYS`, and so needs no renewal."""
     expiry = x509.load_pem_x509_certificate(certificate.read_bytes()).not_valid_after_utc
     return expiry > datetime.now(UTC) + timedelta(days=_RENEWAL_DAYS)
 
@@ -129,7 +130,7 @@ def _certificate_builder(
         subject_name=subject,
         public_key=key.public_key(),
         serial_number=x509.random_serial_number(),
-        not_valid_before=now - timedelta(days=1),  # clocks differ
+        not_valid_before=now - timedelta(days=1),  # in case a host's clock is behind
         not_valid_after=now + timedelta(days=days),
     ).add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
 
