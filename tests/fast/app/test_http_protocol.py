@@ -382,6 +382,7 @@ async def test_client_that_leaves_the_intake_queue_loses_its_read_but_never_its_
             async def wait_in_queue(*_, is_queued=is_queued):
                 is_queued.set()
                 await asyncio.sleep(queued_s)
+                return True
 
             with (
                 patch.object(intake, "wait_to_be_read", wait_in_queue),

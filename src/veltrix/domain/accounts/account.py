@@ -40,7 +40,7 @@ DOOR_SOURCES: Final = (MoneySource.AT_DOOR, MoneySource.TERMINAL)
 
 
 class Pot(StrEnum):
-    """What a part of a payment is for. Each cent of a payment is in exactly one pot."""
+    """A journal account (pot). Each cent of a payment is in exactly one account."""
 
     OUTSIDE = "outside"
     """Money that is with the payer."""
@@ -123,10 +123,7 @@ class ReceivedPayment(Struct, frozen=True, array_like=True, gc=False):
 
 
 class RefundStatus(StrEnum):
-    """The status of a refund.
-
-    The money of a failed or cancelled refund is owed again. A cancelled refund is no longer listed.
-    """
+    """The money of a failed or cancelled refund is owed again. A cancelled refund is no longer listed."""
 
     SENDING = "sending"
     SENT = "sent"

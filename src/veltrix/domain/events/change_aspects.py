@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class ChangeAspect(StrEnum):
-    """What has changed about an event: its time or its venue."""
+    """The subject of an announced change."""
 
     TIME = "time"
     PLACE = "place"

@@ -54,7 +54,7 @@ _HOUR_MS = 3_600_000
 
 
 class EventStatus(StrEnum):
-    """An event's status, which usually goes from draft through open and closed to ended.
+    """draft → open → closed → ended; cancelled from any of the first three. Closed may open again.
 
     Deleted events remain in the ledger and the log, but queries never return them.
     """

@@ -40,10 +40,10 @@ YES_OR_NO: Final = (*CHECKBOXES, QuestionKind.YES_NO)
 
 
 class QuestionScope(StrEnum):
-    """Whether a question is asked once for each registration, or for every ticket."""
+    """Whether a question is asked once for each registration, or for every seat."""
 
     REGISTRATION = "registration"
-    TICKET = "seat"
+    SEAT = "seat"  # generated clients have this name
 
 
 class Condition(Struct, frozen=True):

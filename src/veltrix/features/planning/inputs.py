@@ -41,7 +41,7 @@ class DrawState(StrEnum):
 
 
 class Tls(StrEnum):
-    """The key type of the proxy's certificate. `NONE` means that this machine does not terminate TLS."""
+    """The key type of the proxy's certificate. `NONE`: no TLS, or on another machine."""
 
     NONE = "none"
     ECDSA = "ecdsa"

@@ -139,7 +139,7 @@ class ParseFailure:
         self.params = params
 
     def __repr__(self) -> str:
-        return f"Unread({self.code!r}, {self.params!r})"
+        return f"ParseFailure({self.code!r}, {self.params!r})"
 
 
 @dataclass(frozen=True, slots=True)
