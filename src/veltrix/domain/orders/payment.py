@@ -23,10 +23,10 @@ class PaymentMethod(StrEnum):
 
 
 class Arrangement(StrEnum):
-    """A payment arrangement by the organizer, which overrides the event's payment terms.
+    """A payment arrangement by the organizer, which overrides the event's payment terms. Such seats are never
+    held.
 
-    Tickets with an arrangement are never held for payment. Complimentary tickets and tickets paid elsewhere
-    appear in no charge, invoice or refund.
+    Complimentary seats and seats paid elsewhere appear in no charge, invoice or refund.
     """
 
     FREE = "free"
