@@ -12,8 +12,8 @@ from tests.support.project.rules import nodes_of
 TERMS = {"spots?": "seat", "practi[cs]ed?": "test mode", "categor(y|ies)": "ticket type"}
 """The glossary's term for each word that no name may contain."""
 OTHER_CATEGORIES = re.compile(
-    r"(?i)suppress(ion|ed_)|unsubscri|mail_choices|category of mail|MailSpec|spec(_of\(.*\))?\.category"
-    r"|unicodedata|plural categor|pretix|reporting_category"
+    r"(?i)suppress(ion|ed_)|unsubscri|mail_choices|no_mail|category of mail"
+    r"|MailSpec|spec(_of\(.*\))?\.category|unicodedata|plural categor|pretix|reporting_category"
 )
 """Matches a file about other categories: of mails, characters, plurals, or in another product's format."""
 TERMS_BY_TYPE = (
