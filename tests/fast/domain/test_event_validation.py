@@ -88,7 +88,7 @@ DEPENDENT_QUESTION = Question("b", VALID_SPEC.title, only_if=Condition("a", ("tr
 INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     (form_changes(DEPENDENT_QUESTION, YES_NO_QUESTION), "form.questions.b.only_if", "condition_answer"),
     (
-        form_changes(YES_NO_QUESTION, replace(DEPENDENT_QUESTION, scope=QuestionScope.SEAT)),
+        form_changes(YES_NO_QUESTION, replace(DEPENDENT_QUESTION, scope=QuestionScope.TICKET)),
         "form.questions.b.only_if",
         "condition_scope",
     ),
@@ -319,7 +319,7 @@ INVALID_CASES += [
         "is for questions about a seat",
     ),
     (
-        form_changes(Question("meal", text("Meal"), scope=QuestionScope.SEAT, asked_with=("vip",))),
+        form_changes(Question("meal", text("Meal"), scope=QuestionScope.TICKET, asked_with=("vip",))),
         "form.questions.meal.asked_with",
         "is not a category",
     ),

@@ -151,7 +151,7 @@ def _forms() -> Iterator[Changes]:
         {"kind": QuestionKind.PERMISSION, "required": True},  # a permission must be voluntary
         *({"kind": QuestionKind.CHOICE, "choices": choices} for choices in all_choices),
         {"asked_with": ("std",)},  # only a question per ticket can depend on the ticket type
-        {"asked_with": ("std", "unknown"), "scope": QuestionScope.SEAT},
+        {"asked_with": ("std", "unknown"), "scope": QuestionScope.TICKET},
     ):
         yield {"form": Form(questions=(Question("diet", TITLE, **fields),))}
 

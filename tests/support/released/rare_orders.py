@@ -35,7 +35,7 @@ def invalid_options(partition: Partition) -> None:
     parent = Question("diet", TITLE, QuestionKind.YES_NO)
     options = (
         {"only_if": Condition("diet", ("maybe",))},  # not an answer to a yes/no question
-        {"only_if": Condition("diet", ("true",)), "scope": QuestionScope.SEAT},  # the scopes differ
+        {"only_if": Condition("diet", ("true",)), "scope": QuestionScope.TICKET},  # the scopes differ
         {"help": text("")},
         {"allow_later": True},  # only for file questions
         {"min_age": 8},  # only for date questions

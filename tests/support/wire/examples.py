@@ -105,7 +105,7 @@ SPEC = EventSpec(
                 "meal",
                 Text("en", {"en": "Meal"}),
                 QuestionKind.CHOICE,
-                QuestionScope.SEAT,
+                QuestionScope.TICKET,
                 required=False,
                 choices={"any": Text("en", {"en": "Anything"}), "veg": Text("en", {"en": "Vegetarian"})},
             ),

@@ -43,7 +43,7 @@ class QuestionScope(StrEnum):
     """Whether a question is asked once for each registration, or for every seat."""
 
     REGISTRATION = "registration"
-    SEAT = "seat"  # generated clients have this name
+    TICKET = "seat"
 
 
 class Condition(Struct, frozen=True):

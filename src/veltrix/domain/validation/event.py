@@ -512,7 +512,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
     type_keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for question in spec.form.questions:
         path = f"form.questions.{question.key}.asked_with"
-        if question.asked_with and question.scope is not QuestionScope.SEAT:
+        if question.asked_with and question.scope is not QuestionScope.TICKET:
             yield Fault(path, "asked_with_scope")
         for key in question.asked_with:
             if key not in type_keys:

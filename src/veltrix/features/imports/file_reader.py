@@ -149,7 +149,7 @@ def build_read_options(
             ImportQuestion(
                 question.key,
                 question.kind.value,
-                question.scope is QuestionScope.SEAT,
+                question.scope is QuestionScope.TICKET,
                 list(question.label.values.values()),
                 _choice_texts(question),
             )

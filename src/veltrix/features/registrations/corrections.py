@@ -421,7 +421,7 @@ class CorrectionOperations:
             ticket_types = access.registration.ticket_types_of(ticket_number)
             form_with_old_choices = form.with_former_choices(chosen_keys([old_person.answers]))
             answers = _answers_to_validate(
-                form, QuestionScope.SEAT, new_person.answers, old_person.answers, ticket_types
+                form, QuestionScope.TICKET, new_person.answers, old_person.answers, ticket_types
             )
             # Validate as an order with one ticket, and keep only that ticket's faults.
             form_faults = check_answers(form_with_old_choices, {}, [answers], [ticket_types])
@@ -641,7 +641,7 @@ def _drop_obsolete_answers(person: Person, form: Form) -> Person:
         person,
         answers=only_current(person.answers, QuestionScope.REGISTRATION),
         ticket_answers=[
-            answers and only_current(answers, QuestionScope.SEAT) for answers in person.ticket_answers
+            answers and only_current(answers, QuestionScope.TICKET) for answers in person.ticket_answers
         ],
     )
 
@@ -694,7 +694,7 @@ def _check_form(
             new_and_old = (answers_by_ticket[index] or {}, old_ticket_answers[index] or {})
             ticket_types.append(registration.ticket_types_of(ticket.number))
             ticket_answers.append(
-                _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, ticket_types[-1])
+                _answers_to_validate(form, QuestionScope.TICKET, *new_and_old, ticket_types[-1])
             )
     registration_answers = _answers_to_validate(form, QuestionScope.REGISTRATION, answers, old_person.answers)
     faults = check_answers(form, registration_answers, ticket_answers, ticket_types)

@@ -122,7 +122,7 @@ def _asked_questions(
         questions = [
             question
             for question in form.questions
-            if question.scope is QuestionScope.SEAT and is_asked(question, type_keys)
+            if question.scope is QuestionScope.TICKET and is_asked(question, type_keys)
         ]
     else:
         return []

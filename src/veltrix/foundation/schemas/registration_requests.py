@@ -323,7 +323,7 @@ def check_answers(
         form = form.for_donors()
     questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
     faults = list(_check_scope("/answers", questions, answers))
-    questions = [question for question in form.questions if question.scope is QuestionScope.SEAT]
+    questions = [question for question in form.questions if question.scope is QuestionScope.TICKET]
     for index, ticket_answers in enumerate(answers_by_ticket):
         ticket_questions = questions
         if index < len(ticket_types):
@@ -505,7 +505,7 @@ def move_answers_to_ticket(person: Person, form: Form) -> None:
     """Move the answers to per-ticket questions to the first ticket, because a transferred ticket becomes
     the first of a new registration.
     """
-    ticket_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
+    ticket_keys = {question.key for question in form.questions if question.scope is QuestionScope.TICKET}
     ticket_answers = {key: answer for key, answer in person.answers.items() if key in ticket_keys}
     if ticket_answers:
         person.ticket_answers = [ticket_answers]

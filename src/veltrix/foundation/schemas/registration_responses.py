@@ -652,7 +652,7 @@ def is_missing_details(registration: Registration, index: int, person: Person, s
     ticket_types = registration.ticket_types_of(ticket.number)
     skipped = skipped_questions(spec.form.questions, answers)
     return any(
-        question.required and question.key not in answers and question.scope is QuestionScope.SEAT
+        question.required and question.key not in answers and question.scope is QuestionScope.TICKET
         for question in spec.form.questions
         if is_asked(question, ticket_types) and question.key not in skipped and not question.allow_later
     )

@@ -346,7 +346,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
     keys = {ticket_type.key for ticket_type in spec.ticket_types}
     for question in spec.form.questions:
         name = f"form.questions.{question.key}.asked_with"
-        if question.asked_with and question.scope is not QuestionScope.SEAT:
+        if question.asked_with and question.scope is not QuestionScope.TICKET:
             yield Fault(name, "asked_with_scope")
         for key in question.asked_with:
             if key not in keys:

@@ -218,7 +218,7 @@ def event_view(
         ways_to_pay=_payment_options(spec, language, now_ms, waits=waits),
         form_version=spec.form.version,
         questions=question_views(spec.form, QuestionScope.REGISTRATION, language),
-        ticket_questions=question_views(spec.form, QuestionScope.SEAT, language),
+        ticket_questions=question_views(spec.form, QuestionScope.TICKET, language),
         tickets_max=_max_tickets(spec, _with_later_steps(on_sale, tickets), pools, may_wait=may_wait),
         strict=has_strict_waitlist(spec),
         version=event.version,

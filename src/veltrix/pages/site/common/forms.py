@@ -250,7 +250,7 @@ def register_body_from_form(
             ticket |= {"attendee": None, "answers": None, "answers_later": True}
         elif not spec.is_donation(type_key):
             ticket["answers"] = (
-                parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.SEAT, language) or None
+                parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.TICKET, language) or None
             )
         tickets.append(ticket)
     body: dict[str, Any] = {
@@ -429,7 +429,7 @@ def _visible_inputs(spec: EventSpec, type_key: str, addon_keys: Collection[str])
         if ticket_type.key == type_key and ticket_type.minimum_minor is not None
     )
     for question in spec.form.questions:
-        if question.scope is QuestionScope.SEAT and is_asked(question, (type_key, *addon_keys)):
+        if question.scope is QuestionScope.TICKET and is_asked(question, (type_key, *addon_keys)):
             yield f"?{question.key}"
 
 
@@ -469,5 +469,5 @@ def ticket_questions(form: Form, type_keys: Collection[str]) -> list[Question]:
     return [
         question
         for question in form.questions
-        if question.scope is QuestionScope.SEAT and is_asked(question, type_keys)
+        if question.scope is QuestionScope.TICKET and is_asked(question, type_keys)
     ]

@@ -505,7 +505,7 @@ class RegistrationViewBuilder:
             if question.kind is not QuestionKind.PERMISSION:
                 continue
             label, key = question.label.best(self._language), question.key
-            per_ticket = question.scope is QuestionScope.SEAT
+            per_ticket = question.scope is QuestionScope.TICKET
             if only_ticket is not None or not per_ticket:
                 if per_ticket or only_ticket is None or key in person.answers:
                     yield PermissionView(key, label, person.answers.get(key) is True)

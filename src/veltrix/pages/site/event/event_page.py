@@ -591,7 +591,7 @@ def _lacks_tickets(values: dict[str, str], spec: EventSpec) -> bool:
     if not missing or first_type is None:
         return False
     has_required_questions = any(
-        question.required and question.scope is QuestionScope.SEAT for question in spec.form.questions
+        question.required and question.scope is QuestionScope.TICKET for question in spec.form.questions
     )
     if has_required_questions or len(spec.ticket_types) > 1:
         return True

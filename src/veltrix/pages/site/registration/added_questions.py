@@ -181,7 +181,7 @@ def _validated_answers(
     access: RegistrationAccess, form: Form, values: Mapping[str, str], language: str
 ) -> TicketCorrection:
     """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
-    answers = parse_form_answers(values, _ANSWER_FIELD_PREFIX, form.questions, QuestionScope.SEAT, language)
+    answers = parse_form_answers(values, _ANSWER_FIELD_PREFIX, form.questions, QuestionScope.TICKET, language)
     body = convert_body({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
     if faults := [
         *check_texts("/seats/0/answers", answers),

@@ -269,7 +269,7 @@ def _build_change_body(
         ticket_questions = [
             question
             for question in spec.form.questions
-            if question.scope is QuestionScope.SEAT and question.key in ticket.asked
+            if question.scope is QuestionScope.TICKET and question.key in ticket.asked
         ]
         changed = changed_answers(f"s{index}.q.", ticket_questions)
         if access.ticket_number is not None:

@@ -285,7 +285,7 @@ def _build_transfer_body(
     type_keys = access.registration.ticket_types_of(ticket.number)
     questions = ticket_questions(form, type_keys)
     # Field names begin with "s0.q." for questions about the one ticket, and with "q." for the others.
-    ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
+    ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.TICKET, language)
     registration_answers = parse_form_answers(
         values, "q.", form.questions, QuestionScope.REGISTRATION, language
     )
