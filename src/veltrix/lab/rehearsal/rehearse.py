@@ -150,6 +150,7 @@ async def rehearse(
         await asyncio.to_thread(fault.prepare, context)
         await wait_until_ready(cluster)
     if is_early:
+        report_status("early failover stays suspended" if fault.follows_failover else "arming early failover")
         await arm(cluster, keeps_suspension=fault.follows_failover)
     fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)
     buyers = None

@@ -216,17 +216,17 @@ def print_result(result: Result, console: Console) -> None:
         text.append(result.error)
     else:
         text.append(
-            f"deciding again after {result.deciding_s:.1f} s (by next_offset {result.offsets_s:.1f} s), "
-            f"intake paused {result.intake_s:.1f} s, all answered {result.answered_after_s:.1f} s after "
-            f"healing; {result.commands:,} commands, {result.repeated:,} asked again; audit {result.audit}"
+            f"orders were not decided for {result.deciding_s:.1f} s and not accepted for "
+            f"{result.intake_s:.1f} s; {result.commands:,} API commands, {result.repeated:,} retries; "
+            f"audit {result.audit}"
         )
     if result.journeys:
         text.append(
             f"; {result.journeys} browsers, {result.checks['error pages']} error pages, longest wait "
-            f"{result.longest_wait_s:.1f} s, {result.after_recovery_s:.1f} s after recovery"
+            f"{result.longest_wait_s:.1f} s, {result.after_recovery_s:.1f} s to catch up"
         )
     if result.cpu_pressure is not None:
-        text.append(f"; CPU pressure {result.cpu_pressure:.0%}")
+        text.append(f"; processes waited for a core {result.cpu_pressure:.0%} of the time")
     if result.buyers:
         text.append(f"; money of {result.buyers} buyers checked {result.settled_after_s:.0f} s after healing")
     console.print(text, soft_wrap=True)
@@ -245,7 +245,8 @@ def print_table(results: Sequence[Result], console: Console) -> None:
         verdict = Text(row.verdict, style=VERDICT_STYLES[row.verdict])
         table.add_row(row.results[0].fault, *row.cells(), verdict)
     console.print(table)
-    console.print("Times are in seconds, and the worst of the runs. A limit without a name is for the wait.")
+    console.print("Times are in seconds, and the worst of the runs.")
+    console.print("The limit is for the longest wait, unless it names another time.")
     for row in rows:
         if row.remarks:
             console.print(f"{row.results[0].fault}: {', '.join(row.remarks)}")

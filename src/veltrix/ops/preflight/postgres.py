@@ -209,7 +209,7 @@ def _check_synchronous_standbys(server: Server, standby_names: str, name: str) -
             f"synchronous standbys of {name}",
             f"{len(connected)}, and {needed} must acknowledge",
             "if one fails, commits wait until it is back",
-            "run one more",
+            "start the missing standby, or run one more",
         )
 
 
