@@ -630,6 +630,16 @@ async def test_remainder_after_partial_refund_can_be_kept_as_fee():
         assert "to refund" not in text and "or keep it" not in text
 
 
+async def test_personal_data_page_lists_the_mails_that_the_person_opted_out_of():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        registration_id = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
+        opt_out = {"email": "ada@example.org", "category": "reminder"}
+        (await platform.organizer.post("/v1/suppressions", json=opt_out)).raise_for_status()
+        owner = await sign_in()
+        assert "reminder" in await owner.open(f"/console/events/{event}/people/{registration_id}/data")
+
+
 async def test_personal_data_is_exported_as_page_and_json_then_erased():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
