@@ -155,7 +155,8 @@ def _print_what_remains(config: Config, key: ApiKey) -> None:
             print_line(f"  {activity}")
     if Scope.WRITE in key.scopes:
         print_line(
-            "If it was stolen, also revoke the helpers' links on Team in the console: it could read them."
+            "If it was stolen, also revoke the helpers' links on Team in the console: it could read them. "
+            "Check the bank details of the events that it changed."
         )
 
 
@@ -165,14 +166,14 @@ async def _read_activity(config: Config, key: ApiKey) -> list[Activity]:
     from veltrix.formats.encoding.encryption import DecryptionError
     from veltrix.foundation.records.audit_log import audit_records
     from veltrix.ops.activity import summarize_activity
-    from veltrix.ops.stores import documents, links_signer
+    from veltrix.ops.payment_check import read_only_stores
     from veltrix.ports.errors import PortError
 
     with suppress(PortError, DecryptionError):
-        async with documents(config) as store:
-            log = audit_records(store, links_signer(config), SystemEntropy())
+        async with read_only_stores(config) as stores:
+            log = audit_records(stores.documents, stores.signer, SystemEntropy())
             entries = [entry async for entry in log.scan(key.organizer) if entry.value.by == key.id]
-            return summarize_activity(entries)
+            return await summarize_activity(entries, stores.queries)
     return []
 
 

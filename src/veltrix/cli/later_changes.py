@@ -71,7 +71,7 @@ def review_changes(config: Config, report: RestoreReport, *, preview: bool, as_j
             raise typer.Exit(ExitCode.NEGATIVE)
         return
     if preview and report.later_activity:
-        print_text("Keys and members did this since the backup. Each line has the time of its first change:")
+        print_text("Keys and members did this since the backup. Each line starts with its first change:")
         print_text("\n".join(f"  {activity}" for activity in report.later_activity))
     changes = report.later_changes
     repeated = [change for change in changes if not change.skipped]
@@ -117,10 +117,20 @@ def print_lost_access(report: RestoreReport) -> None:
         )
     else:
         print_text(f"Orders and other changes {times} are lost.")
+    if period.earlier_since:
+        print_text(
+            f"An earlier restore went back to {period.earlier_since}. What it lost may still be missing, "
+            "so bank statements are needed from that time."
+        )
     if report.later_state_until:
         count = sum(not change.skipped for change in report.later_changes)
         print_text(
             f"Repeated {count:,} changes from the later state, which ends at {report.later_state_until}."
+        )
+    if skipped := sum(bool(change.skipped) for change in report.later_changes):
+        print_text(
+            f"Skipped {skipped:,} changes. Give organizers the list above, so that they repeat their own, "
+            "above all erasures."
         )
     print_text(
         f"Ended {report.ended_sign_ins:,} console sign-ins. Owners check their members, API keys, links and "

@@ -10,6 +10,7 @@ from veltrix.foundation.records.audit_log import AuditLogRecord
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import printable
+from veltrix.ports.queries import Queries
 
 _TARGETS_SHOWN: Final = 3
 
@@ -22,7 +23,10 @@ class Activity:
     by: str
     name: str
     operation: str
+    event: str
+    """The changed event's slug, or its id if the event is unknown. Empty if the changes have targets."""
     first_at: str
+    last_at: str = ""
     count: int = 0
     targets: list[str] = field(default_factory=list)
     """The targets of the first few uses: what they changed or created."""
@@ -31,20 +35,26 @@ class Activity:
         targets = [*self.targets, "…"] if self.count > len(self.targets) > 0 else self.targets
         author = self.by if self.name == self.by else f"{self.name} ({self.by})"
         changes = " ".join([f"{self.count:,} ×", self.operation, *targets])
-        return f"{self.first_at}  {self.organizer}: {author}: {changes}"
+        event = f" in {self.event}" if self.event else ""
+        last = f"; last at {self.last_at}" if self.count > 1 else ""
+        return f"{self.first_at}  {self.organizer}: {author}: {changes}{event}{last}"
 
 
-def summarize_activity(entries: Iterable[Record[AuditLogRecord]]) -> list[Activity]:
+async def summarize_activity(entries: Iterable[Record[AuditLogRecord]], queries: Queries) -> list[Activity]:
     """Return the activities in the order of their first changes."""
-    activities: dict[tuple[str, str], Activity] = {}
+    activities: dict[tuple[str, str, str], Activity] = {}
     for record in sorted(entries, key=lambda record: record.position):
         entry, document = record.value, record.document
-        first_at = format_timestamp(document.created_ms)
+        at, event = format_timestamp(document.created_ms), "" if entry.target else document.event
         new_activity = Activity(
-            document.organizer, entry.by, printable(entry.name), entry.operation, first_at
+            document.organizer, entry.by, printable(entry.name), entry.operation, printable(event), at
         )
-        activity = activities.setdefault((entry.by, entry.operation), new_activity)
+        activity = activities.setdefault((entry.by, entry.operation, event), new_activity)
+        activity.last_at = at
         activity.count += 1
         if entry.target and len(activity.targets) < _TARGETS_SHOWN:
             activity.targets.append(printable(entry.target))
+    for activity in activities.values():
+        if activity.event and (view := await queries.event(activity.event)):
+            activity.event = view.event.spec.slug
     return list(activities.values())

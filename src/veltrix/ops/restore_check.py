@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from veltrix.app.replica.fencing import Retirement
 from veltrix.config import Config
+from veltrix.foundation.records.restores import RestoreStore
 from veltrix.ops.payment_check import read_only_stores, read_open_items
 from veltrix.ops.restoring.later_state import require_same_installation
 from veltrix.ops.restoring.losses import unreadable_data
@@ -31,5 +32,7 @@ async def check_restore(config: Config, old: Config | None = None) -> RestoreRep
     if old is not None:
         require_same_installation(config.data.directory, old.data.directory, old.data.directory)
         async with read_only_stores(config) as restored, read_only_stores(old) as later:
-            items += await lost_orders(restored.queries, later.queries, later.vault)
+            restore = await RestoreStore(restored.documents).last()
+            backup_ms = restore.backup_ms if restore else 0
+            items += await lost_orders(restored.queries, later.queries, later.vault, backup_ms)
     return RestoreReport(open_items=items)

@@ -83,7 +83,7 @@ class PauseOperations:
             if key.can_access_event(event.id):
                 paused[pause].append(event.id)
         return RestoreOut(
-            format_timestamp(restore.backup_ms),
+            format_timestamp(await self.restores.lost_from_ms(key.organizer, restore)),
             format_timestamp(restore.restored_ms),
             paused[Pause.SALES],
             paused[Pause.DRAW],

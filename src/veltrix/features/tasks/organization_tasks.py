@@ -128,7 +128,8 @@ class OrganizationTaskFinder:
         if (restore := await self.restores.last()) is None:
             return
         if await self.restores.is_announced(organizer):
-            times = map(format_timestamp, (restore.backup_ms, end_of_minute(restore.restored_ms)))
+            from_ms = await self.restores.lost_from_ms(organizer, restore)
+            times = map(format_timestamp, (from_ms, end_of_minute(restore.restored_ms)))
             first = await self.ports.queries.events(EventQuery(organizer, order=EventOrder.ID), "", 1)
             yield Task(TaskKind.RESTORED, values=(*times, first[0].event.spec.time_zone if first else "UTC"))
             for event in (view.event for view in views):

@@ -41,12 +41,30 @@ class Pause(StrEnum):
 
 
 class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The times of a restore. `backup_ms` is that of the last decision in the backup."""
+    """The times of a restore. `backup_ms` is that of the last decision in the backup.
+
+    If an earlier restore is recent, `backup_ms` is that of its backup, because its lost bank transfers may
+    not have been recorded again yet.
+    """
 
     backup_ms: int
     restored_ms: int
     privacy_requests_lost: bool = False
-    """Whether later erasures, unsubscriptions or withdrawals of consent could not be repeated."""
+    """Whether later erasures, unsubscriptions or withdrawals of consent were not repeated."""
+    own_backup_ms: int = 0
+    """The time of this restore's backup if `backup_ms` is that of an earlier restore; otherwise 0."""
+    is_complete: bool = False
+
+    @property
+    def lost_from_ms(self) -> int:
+        """The start of the period that this restore has lost."""
+        return self.own_backup_ms or self.backup_ms
+
+    def with_lost_from(self, from_ms: int) -> Restore:
+        own_backup_ms = from_ms if from_ms > self.backup_ms else 0
+        return msgspec.structs.replace(
+            self, backup_ms=min(self.backup_ms, from_ms), own_backup_ms=own_backup_ms
+        )
 
     @property
     def code(self) -> str:
@@ -129,6 +147,12 @@ class RestoreStore:
     async def is_announced(self, organizer: str) -> bool:
         """Return whether the organizer has yet to acknowledge the restore."""
         return await self._documents.document(organizer, *_ANNOUNCEMENT) is not None
+
+    async def lost_from_ms(self, organizer: str, restore: Restore) -> int:
+        """Return the start of the lost period, including that of an earlier, unacknowledged restore."""
+        announcement = await self._documents.document(organizer, *_ANNOUNCEMENT)
+        is_earlier = announcement is not None and announcement.created_ms < restore.restored_ms
+        return restore.backup_ms if is_earlier else restore.lost_from_ms
 
     async def acknowledge(self, organizer: str) -> None:
         await self._documents.remove(organizer, *_ANNOUNCEMENT)

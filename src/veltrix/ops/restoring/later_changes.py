@@ -91,10 +91,8 @@ class LaterChanges:
         changes = [change for found in self._changes.values() for change in found]
         self.report.later_changes = list(map(_listed, sorted(changes, key=lambda change: change.origin)))
         self.report.later_state_until = format_timestamp(self.later.until_ms) if self.later.until_ms else None
-        self.report.later_activity = summarize_activity(comparison.audit_entries)
-        with suppress(PortError, DecryptionError):
-            later_stores = surviving(self.later.queries), surviving(self.later.vault)
-            self.report.open_items += await lost_orders(session.foundation.ports.queries, *later_stores)
+        queries = session.foundation.ports.queries
+        self.report.later_activity = await summarize_activity(comparison.audit_entries, queries)
         self.options.review(self.report)
 
     async def repeat(self, session: RestoreSession) -> None:
@@ -109,10 +107,21 @@ class LaterChanges:
         restores = session.foundation.stores.restores
         restore = await restores.last()
         assert restore is not None, "take_precautions has saved the restore"
-        if {SUPPRESSIONS, CONSENTS, ERASURES}.intersection(self.report.may_have_returned):
-            await restores.save(msgspec.structs.replace(restore, privacy_requests_lost=True))
+        with suppress(PortError, DecryptionError):  # now that recovered payments are no difference
+            later_stores = surviving(self.later.queries), surviving(self.later.vault)
+            queries = session.foundation.ports.queries
+            self.report.open_items += await lost_orders(queries, *later_stores, restore.backup_ms)
         for organizer in self._organizers:  # also those without events have access to check
             await restores.announce(organizer, restore)
+        is_lost = restore.privacy_requests_lost or not all(
+            map(self._is_repeated, (SUPPRESSIONS, CONSENTS, ERASURES))
+        )
+        await restores.save(msgspec.structs.replace(restore, privacy_requests_lost=is_lost, is_complete=True))
+
+    def _is_repeated(self, kind: str) -> bool:
+        """Whether all later changes of this kind were found, and none was skipped."""
+        is_skipped = any(change.skipped for change in self._changes.get(kind, ()))
+        return not is_skipped and kind not in self.report.may_have_returned
 
     async def _end_sign_ins(self) -> None:
         """End the sessions and sign-in links that are not known to have lasted."""

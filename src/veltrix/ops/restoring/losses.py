@@ -49,5 +49,6 @@ async def report_lost_period(report: RestoreReport, session: RestoreSession) -> 
     is_needed = {"erasures": ERASURES in returned, "revocations": bool(returned - {ERASURES})}
     repeat = tuple(action for action in is_needed if is_needed[action])
     if restore := await session.foundation.stores.restores.last():
-        since, until = format_timestamp(restore.backup_ms), format_timestamp(restore.restored_ms)
-        report.lost_period = LostPeriod(since, until, repeat)
+        since, until = format_timestamp(restore.lost_from_ms), format_timestamp(restore.restored_ms)
+        earlier_since = format_timestamp(restore.backup_ms) if restore.own_backup_ms else None
+        report.lost_period = LostPeriod(since, until, repeat, earlier_since)

@@ -40,6 +40,10 @@ _LATER_ORDER_REMEDY: Final = (
     "Give the organizer this list of lost orders. They look for each in the console, and enter or refund "
     "it. The listed invoices belong in the books, and must not be issued again."
 )
+_CHANGED_ORDER_REMEDY: Final = (
+    "These orders have lost a change. The organizer repeats each cancellation, and records each payment "
+    "or refund again, unless a thief made it."
+)
 
 
 async def review_orders(stores: Stores, report: RestoreReport, session: RestoreSession) -> None:
@@ -86,30 +90,42 @@ async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
     ]
 
 
-async def lost_orders(restored: Queries, later: Queries, later_vault: Vault) -> list[OpenItem]:
-    """List the orders of the later state that the restored ledger lacks."""
-    return [
-        await _later_order_item(later_vault, event, order)
-        async for event, order in orders_of_all_events(later)
-        if await restored.registration(order.id, deleted=True) is None
-    ]
+async def lost_orders(
+    restored: Queries, later: Queries, later_vault: Vault, backup_ms: int
+) -> list[OpenItem]:
+    """List the later state's orders that the restored ledger lacks, then those that have lost a change."""
+    missing, changed = [], []
+    async for event, order in orders_of_all_events(later):
+        restored_order = await restored.registration(order.id, deleted=True)
+        if restored_order is None:
+            missing.append(await _later_order_item(later_vault, event, order))
+        elif order.changed_ms > backup_ms and _state(order) != _state(restored_order):
+            text = f"{await _describe(later_vault, order)}; restored as {_state(restored_order)}"
+            changed.append(_item("changed_order", event, order, text, _CHANGED_ORDER_REMEDY))
+    return missing + changed
 
 
 async def _later_order_item(vault: Vault, event: Event, order: Registration) -> OpenItem:
+    return _item("later_order", event, order, await _describe(vault, order), _LATER_ORDER_REMEDY)
+
+
+async def _describe(vault: Vault, order: Registration) -> str:
     (data,) = await decrypt_registrations(vault, [order])
-    parts = [
-        f"{data.person.name} <{data.person.email}>" if data.person else "erased",
-        f"{len(order.tickets(with_ended=True))} ticket(s)",
-        order.status,
-        format_timestamp(order.changed_ms),
-    ]
-    if order.payment and order.payment.paid_minor:
-        parts.append(f"{amount(order.payment.paid_minor, order.currency, 'en')} paid")
+    buyer = f"{data.person.name} <{data.person.email}>" if data.person else "erased"
+    parts = [buyer, format_timestamp(order.changed_ms), _state(order)]
     parts += (
         f"{'credit note' if invoice.cancels else 'invoice'} {invoice.name}"
         for invoice in order.invoices or ()
     )
-    return _item("later_order", event, order, ", ".join(parts), _LATER_ORDER_REMEDY)
+    return ", ".join(parts)
+
+
+def _state(order: Registration) -> str:
+    """Return the number of tickets, the status, and the amount paid less refunds."""
+    parts = [f"{len(order.tickets())} ticket(s)", order.status]
+    if order.payment and order.payment.paid_minor:
+        parts.append(f"{amount(order.payment.paid_minor, order.currency, 'en')} paid")
+    return ", ".join(parts)
 
 
 def _item(kind: str, event: Event, order: Registration, text: str, remedy: str) -> OpenItem:

@@ -15,8 +15,6 @@ import asyncio
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Final
 
-import msgspec
-
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Command, Envelope, ExtendHold, MarkRestored
@@ -109,8 +107,8 @@ async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSessi
     """Move the start of the lost period back to the oldest outdated database. A time of 0 is unknown."""
     restores = session.foundation.stores.restores
     if restore := await restores.last():
-        since_ms = min(filter(None, [restore.backup_ms, *outdated_since_ms]))
-        await restores.save(msgspec.structs.replace(restore, backup_ms=since_ms))
+        since_ms = min(filter(None, [restore.lost_from_ms, *outdated_since_ms]))
+        await restores.save(restore.with_lost_from(since_ms))
 
 
 async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
@@ -223,9 +221,10 @@ async def _save_restore(foundation: Foundation) -> Restore:
     heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
     backup_ms = max((head.log_time_ms for head in heads if head), default=0) or now_ms
     previous = await foundation.stores.restores.last()
-    # Include the period of a recent restore, whose lost bank transfers may not have been recorded again yet.
     if previous is not None and now_ms < previous.holds_until_ms:
-        restore = Restore(min(backup_ms, previous.backup_ms), now_ms, previous.privacy_requests_lost)
+        # An interrupted run has made decisions itself, so only its record has the time of the backup.
+        from_ms = backup_ms if previous.is_complete else min(backup_ms, previous.lost_from_ms)
+        restore = Restore(previous.backup_ms, now_ms, previous.privacy_requests_lost).with_lost_from(from_ms)
     else:
         restore = Restore(backup_ms, now_ms)
     await foundation.stores.restores.save(restore)

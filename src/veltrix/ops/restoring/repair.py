@@ -93,6 +93,8 @@ class LostPeriod:
     since: str
     until: str
     repeat: tuple[str, ...]
+    earlier_since: str | None = None
+    """The start of the period that a recent earlier restore has lost."""
 
 
 @dataclass(frozen=True, slots=True)

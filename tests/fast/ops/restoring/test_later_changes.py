@@ -18,6 +18,7 @@ from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import ALL_STORES, RestoredShop
 from tests.support.stored_kinds import record_kinds, tables
+from veltrix.cli.later_changes import print_lost_access
 from veltrix.domain.commands import ErasePerson
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.features.messaging.suppressions import email_hashes
@@ -30,6 +31,7 @@ from veltrix.ops.payment_check import judge_open_items
 from veltrix.ops.restoring import precautions
 from veltrix.ops.restoring.later_changes import SEARCHES, AccessOptions, LaterChanges
 from veltrix.ops.restoring.later_state import LaterState
+from veltrix.ops.restoring.losses import report_lost_period
 from veltrix.ops.restoring.repair import RestoreReport
 from veltrix.ops.restoring.session import RestoreSession
 from veltrix.ops.restoring.steps import open_items
@@ -151,6 +153,7 @@ class Installation(RestoredShop):
         changes = LaterChanges(self._members, later, AccessOptions(**options), report)
         for step in (changes.find, precautions.begin_id_range, precautions.run, changes.repeat):
             await step(session)
+        await report_lost_period(report, session)
         return report
 
     async def owner(self):
@@ -427,6 +430,92 @@ async def test_the_report_names_lost_orders_erased_orders_and_each_authors_first
         first = report.later_activity[0]
         assert (first.name, first.operation, first.first_at < erasure.at) == ("Web", "inviteMember", True)
         assert [buyer in item.said for item in report.open_items] == [True]
+
+
+@pytest.mark.parametrize("is_skipped", [False, True])
+@in_simulated_time
+async def test_organizers_are_told_to_repeat_a_skipped_erasure(is_skipped, capsys):
+    """Their own erasures are skipped together with the thief's."""
+    async with installation() as running:
+        grants = await grant_all(running.site, [access_kinds.personal_data])
+        await running.back_up()
+        theft_ms = running.clock.now_ms() - 1
+        await take_away(grants)
+        print_lost_access(await running.restore(skip_after_ms=theft_ms if is_skipped else None))
+        assert (await running.site.api("GET", "/restore"))["privacy_requests_lost"] == is_skipped
+        assert ("Erasures and" in await (await running.owner()).open("/console/restore")) == is_skipped
+        assert ("repeat their own" in capsys.readouterr().out) == is_skipped
+
+
+@in_simulated_time
+async def test_an_activity_names_its_event_and_its_last_time():
+    """A thief's change may follow an honest one of the same kind."""
+    async with installation() as running:
+        site = running.site
+        slug = (await site.api("GET", f"/events/{site.event}"))["slug"]
+        await running.back_up()
+        for title in ("Honest", "Stolen"):
+            await asyncio.sleep(60)
+            await site.api("PATCH", f"/events/{site.event}", {"title": title})
+        await asyncio.sleep(1)
+        (activity,) = (await running.restore()).later_activity
+        assert str(activity).endswith(f"2 × changeEvent in {slug}; last at {activity.last_at}")
+        assert parse_instant(activity.last_at) - parse_instant(activity.first_at) >= 60_000
+
+
+@in_simulated_time
+async def test_the_report_names_orders_whose_status_tickets_or_money_differ():
+    async with installation() as running:
+        site = running.site
+        ticket_type = access_kinds.EVENT["categories"][0] | {
+            "price": {"amount_minor": 500, "currency": "EUR"}
+        }
+        await site.open_event(categories=[ticket_type], payment={"at_door": True})
+        cancelled, paid, refunded, renamed = [(await site.order())[0] for _ in range(4)]
+        payment = (await site.api("POST", f"{refunded}/payments", {"amount_minor": 500}))["payment"]
+        await site.api("POST", f"{refunded}/cancel", {})
+        await running.back_up()
+        await site.api("POST", f"{cancelled}/cancel", {})
+        await site.api("POST", f"{paid}/payments", {"amount_minor": 500})
+        await site.api("POST", f"{refunded}/refunds", {"payment": payment})
+        await site.api("PATCH", renamed, {"contact": {"name": "Other", "email": "other@example.org"}})
+        report = await running.restore()
+        lines = {f"/registrations/{item.details['registration']}": item.said for item in report.open_items}
+        assert lines.keys() == {cancelled, paid, refunded}
+        assert lines[cancelled].endswith("1 ticket(s), cancelled; restored as 1 ticket(s), confirmed")
+        assert lines[paid].endswith("€5.00 paid; restored as 1 ticket(s), confirmed")
+        assert lines[refunded].endswith("restored as 1 ticket(s), cancelled, €5.00 paid")
+
+
+@pytest.mark.parametrize("is_done", [False, True])
+@in_simulated_time
+async def test_a_second_restore_tells_its_lost_period_from_the_first(is_done, capsys):
+    """Bank statements are needed since the first backup, because its lost transfers may still be missing."""
+    async with installation() as running:
+        site = running.site
+        await running.back_up()
+        first = (await running.restore()).lost_period
+        await site.api("POST", "/restore/resolve", {"acknowledge": is_done})
+        await asyncio.sleep(60)
+        await site.order()
+        await running.back_up()
+        report = await running.restore()
+        since = report.lost_period.since
+        assert since > first.until
+        assert (await site.api("GET", "/restore"))["lost_from"] == (since if is_done else first.since)
+        assert (await site.api("GET", f"/events/{site.event}/restore-tasks"))["backup_at"] == first.since
+        print_lost_access(report)
+        assert f"An earlier restore went back to {first.since}" in capsys.readouterr().out
+
+
+@in_simulated_time
+async def test_an_interrupted_restore_keeps_the_start_of_its_lost_period():
+    async with installation() as running:
+        await asyncio.sleep(60)
+        interrupted_at = format_timestamp(running.clock.now_ms())
+        await precautions.take_precautions(running.platform.service.foundation, NEWEST_RULES)
+        await running.back_up()
+        assert (await running.restore()).lost_period.since < interrupted_at
 
 
 @in_simulated_time

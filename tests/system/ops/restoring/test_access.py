@@ -97,6 +97,7 @@ async def test_revoking_a_key_lists_what_it_has_done(platform):
     await platform.stop()
     code, out = await platform.run("key", "revoke", key["id"])
     assert (code, "createDoorLink" in out, link["id"] in out) == (0, True, True), out
+    assert "openEvent in evening-" in out and "bank details" in out, out
 
 
 async def test_lost_and_emptied_files_of_the_old_directory_revoke_nothing(platform, tmp_path):
