@@ -432,6 +432,17 @@ async def test_the_report_names_lost_orders_erased_orders_and_each_authors_first
         assert [buyer in item.said for item in report.open_items] == [True]
 
 
+@in_simulated_time
+async def test_replacing_a_helpers_link_says_that_the_helpers_need_the_new_one():
+    async with installation() as running:
+        link = await running.site.api("POST", f"/events/{running.site.event}/doors")
+        await running.back_up()
+        await running.restore(suspend=True)
+        owner = await running.owner()
+        assert 'name="is_link" value="1"' in await owner.open("/console/restore")
+        assert "The link has a new address" in await owner.send({"confirm": link["id"], "is_link": "1"})
+
+
 @pytest.mark.parametrize("is_skipped", [False, True])
 @in_simulated_time
 async def test_organizers_are_told_to_repeat_a_skipped_erasure(is_skipped, capsys):

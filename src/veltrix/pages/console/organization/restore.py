@@ -55,7 +55,8 @@ class RestorePages(PageGroup):
         lists = ("resume_sales", "keep_closed", "run_draws", "confirm")
         ids = {name: fields.get(name, "").split() for name in lists}
         await visitor.api.post("/v1/restore/resolve", {**ids, "acknowledge": "acknowledge" in fields})
-        return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, "saved")
+        done = "link_replaced" if fields.get("is_link") else "saved"
+        return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, done)
 
 
 async def _remove_access(visitor: Visitor, fields: Fields) -> HttpResponse:

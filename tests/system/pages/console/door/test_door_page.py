@@ -24,6 +24,7 @@ from tests.support.console.in_browser import check_page
 from tests.support.console.photos import render_code
 from tests.support.names import EXAMPLES
 from tests.support.platform import order_body
+from tests.support.restores import simulate_restore
 from tests.support.serving import served
 from tests.support.site.purchases import BALL, TABLE_ORDER
 from veltrix.domain.credentials import ticket_url
@@ -94,6 +95,22 @@ async def revoke_helper_link(tab, platform, url, event, link):
     tab.errors = [error for error in tab.errors if "403" not in error]
     assert [error for error in tab.errors if "ERR_INTERNET_DISCONNECTED" not in error] == []
     tab.errors.clear()
+
+
+async def test_the_ticket_of_a_lost_order_gets_a_warning_and_no_refusal(tab):
+    async with running_console() as (platform, _, _browser), served(platform) as url:
+        event = await platform.open_event()
+        await simulate_restore(platform, after_ms=60_000)
+        helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
+        await tab.emulate(width=390, dark=False, language="en")
+        await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
+        labels = texts("en", "console")["door"]
+        await tab.fill({labels["your_name"]: "Tom"})
+        await tab.follow(labels["join_button"])
+        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+        kind, message = await scan(tab, platform.signer.ticket_code(event, 1, 1))
+        assert (kind, "Do not turn the guest away" in message) == ("look", True), message
+        await tab.open("about:blank")
 
 
 @pytest.mark.parametrize(("width", "dark", "language"), [(390, False, "en"), (1280, True, "de")])

@@ -241,7 +241,8 @@ function refuse(reason, ticket, more = {}) {
   const owing = reason === "unpaid" && ticket?.due_minor ? ticket : null;
   const due = owing && owed(ticket);
   const rest = used && ticket ? admitRest(ticket) : [];
-  show("no", text.title, [...named, used || fill(text.text ?? "", more), due], null, owing, rest);
+  const kind = reason === "lost" ? "look" : "no"; // the ticket of a lost order is genuine
+  show(kind, text.title, [...named, used || fill(text.text ?? "", more), due], null, owing, rest);
 }
 
 // -- scans -----------------------------------------------------------------------------------------
