@@ -27,7 +27,7 @@ MUTANTS = (
         COURSE,
         Patch(
             "veltrix.features.payments.online.reactions",
-            "in sorted(payments):",
+            "in sorted(payment_ids):",
             "in ():",
         ),
     ),

@@ -131,7 +131,7 @@ class _Queue:
             self.departed += 1
             return True
         loop = asyncio.get_running_loop()
-        waiter = loop.create_future()
+        waiter: asyncio.Future[bool] = loop.create_future()
         self._waiters.append((loop.time(), waiter))
         waiting_by_group[group_key] += 1
         try:

@@ -88,11 +88,13 @@ class KeyReserve:
 
     def _serve_requests(self) -> None:
         while self._requests:
-            if not self._requests[0].done():  # otherwise its caller has given up
-                if (key := self._take_now()) is None:
-                    return
-                self._requests[0].set_result(key)
-            self._requests.popleft()
+            request = self._requests.popleft()
+            if request.done():  # its caller has given up
+                continue
+            if (key := self._take_now()) is None:
+                self._requests.appendleft(request)
+                return
+            request.set_result(key)
 
     def _refill(self) -> None:
         if self._refilling is None or self._refilling.done():

@@ -141,7 +141,7 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
                 event_client = await open_event_client(platform, body)
                 await event_client.call("POST", "/doors")
                 event_pairs[seed].append(
-                    (event_client, await event_client.order(tickets=scenario.seats, payment="transfer"))
+                    (event_client, await event_client.order(tickets=scenario.items, payment="transfer"))
                 )
                 for start in later:
                     await event_client.call("POST", "/reschedule", starts_at=format_local(start))
@@ -180,7 +180,7 @@ async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
     async with event_with_mail(fast_settings(**wallets), **scenario.event(scenario.starts[0])) as harness:
         platform = harness.platform
         event_client = EventClient(harness.platform, harness.event)
-        order = await event_client.order(tickets=scenario.seats)
+        order = await event_client.order(tickets=scenario.items)
         link = f"/r/{order['link']}"
         for start in scenario.starts[1:]:
             await settle()

@@ -329,7 +329,7 @@ async def already_registered(platform):
     return await platform.register(event)
 
 
-async def tickets_per_person(platform):
+async def seats_per_person(platform):
     event = await platform.open_event(seats_per_person=1)
     return await platform.register(event, order_body(tickets=2))
 
