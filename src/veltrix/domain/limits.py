@@ -24,6 +24,7 @@ FAULTS_MAX: Final = 50  # validation errors in one response
 DETAIL_MAX_CHARS: Final = 500
 PASTED_VALUE_MAX_CHARS: Final = 200
 """The length of a pasted amount, IBAN, BIC, colour or code, including surrounding text."""
+INTAKE_WAIT_MAX_S: Final = 10.0  # then a queued request starts, or a new visitor gets a waiting page
 PAGE_RETRY_MAX_S: Final = 60  # the longest pause of a waiting page
 FORM_FIELDS_MAX: Final = 5_000
 FORM_HELD_MAX_S: Final = 45.0  # two failovers of the database; many proxies give up after 60 s

@@ -3,7 +3,7 @@
 If 5,000 registrations all started in one iteration of the asyncio event loop (a step), the process would
 answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
 
-Priorities apply only to requests that have waited less than `INTAKE_WAIT_MAX_S`. Overdue requests
+Priorities apply only to requests that have waited less than `limits.INTAKE_WAIT_MAX_S`. Overdue requests
 start in order of arrival, up to `OVERDUE_PER_STEP` of each queue in a step. New visitors are the exception:
 they can be deferred, that is, asked to come back later, because each admitted visitor sends further requests.
 """
@@ -45,7 +45,6 @@ _RETURNS_PER_S: Final = 200
 """How many deferred visitors return in a second: about the visits that a process with half a core serves."""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
-INTAKE_WAIT_MAX_S: Final = 10.0  # after this wait, a queued request starts whatever its priority
 
 
 class Stage(IntEnum):
@@ -87,7 +86,7 @@ class _Queue:
         self,
         per_step: Callable[[], int],
         yields_to: Sequence[_Queue] = (),
-        wait_max_s: float = INTAKE_WAIT_MAX_S,
+        wait_max_s: float = limits.INTAKE_WAIT_MAX_S,
     ) -> None:
         self.arrived = 0
         self.departed = 0
@@ -202,7 +201,7 @@ class Intake:
     def __init__(self) -> None:
         self.other_requests = 0  # running requests other than registrations; the HTTP server counts them
         self._last_return_s = 0.0
-        half_s = INTAKE_WAIT_MAX_S / 2  # a registration waits twice
+        half_s = limits.INTAKE_WAIT_MAX_S / 2  # a registration waits twice
         self._parse_queue = _Queue(lambda: _PARSES_PER_START * self._starts_per_step(), wait_max_s=half_s)
         results, others = _Queue(lambda: _OTHER_REQUESTS_PER_STEP), _Queue(lambda: _OTHER_REQUESTS_PER_STEP)
         self._start_queue = _Queue(self._starts_per_step, yields_to=[results], wait_max_s=half_s)

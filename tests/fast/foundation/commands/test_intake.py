@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 
 from veltrix.domain import limits
-from veltrix.foundation.commands.intake import INTAKE_WAIT_MAX_S, OVERDUE_PER_STEP, Intake, Stage
+from veltrix.foundation.commands.intake import OVERDUE_PER_STEP, Intake, Stage
 
 WORK_S = 0.001
 
@@ -31,7 +31,7 @@ async def test_no_request_waits_beyond_the_limit_and_orders_keep_their_order(see
         waits_s[stage].append(loop.time() - arrived_s)
         loop.skip(WORK_S)
 
-    requests, until_s = [], loop.time() + 4 * INTAKE_WAIT_MAX_S
+    requests, until_s = [], loop.time() + 4 * limits.INTAKE_WAIT_MAX_S
     while loop.time() < until_s or not all(task.done() for task in requests):
         for stage in rng.choices(list(Stage), weights, k=rng.randrange(200) if loop.time() < until_s else 0):
             event = rng.choices(["evt_rush", "evt_other", f"evt_{len(requests)}"], [50, 5, 1])[0]
@@ -39,11 +39,11 @@ async def test_no_request_waits_beyond_the_limit_and_orders_keep_their_order(see
         loop.skip(step_s)
         await asyncio.sleep(0)
 
-    assert max(waits_s[Stage.OTHER]) >= INTAKE_WAIT_MAX_S, "the load is too low for this test"
+    assert max(waits_s[Stage.OTHER]) >= limits.INTAKE_WAIT_MAX_S, "the load is too low for this test"
     longest_step_s = step_s + len(Stage) * OVERDUE_PER_STEP * WORK_S
     for stage in Stage:
         late_steps = 4 if stage is Stage.ORDER else 2  # in each queue, one to be released and one to resume
-        assert max(waits_s[stage]) <= INTAKE_WAIT_MAX_S + late_steps * longest_step_s, stage
+        assert max(waits_s[stage]) <= limits.INTAKE_WAIT_MAX_S + late_steps * longest_step_s, stage
     assert all(numbers == sorted(numbers) for numbers in started.values())
 
 
@@ -73,8 +73,8 @@ async def test_crowd_beyond_capacity_is_deferred_and_everybody_gets_through(seed
 
     await asyncio.gather(*(visit() for _ in range(crowd)))
 
-    assert crowd * work_s > 3 * INTAKE_WAIT_MAX_S, "the load is too low for this test"
+    assert crowd * work_s > 3 * limits.INTAKE_WAIT_MAX_S, "the load is too low for this test"
     longest_s = {stage.name: max(waits_s[stage]) for stage in Stage}
-    assert max(longest_s.values()) < 2 * INTAKE_WAIT_MAX_S, longest_s
+    assert max(longest_s.values()) < 2 * limits.INTAKE_WAIT_MAX_S, longest_s
     assert returns_s
     assert all(later_s > earlier_s - 1 for earlier_s, later_s in pairwise(returns_s)), "in whole seconds"

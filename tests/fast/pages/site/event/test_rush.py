@@ -18,7 +18,7 @@ import pytest
 from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform, until
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
-from veltrix.foundation.commands.intake import INTAKE_WAIT_MAX_S, Intake, Stage
+from veltrix.foundation.commands.intake import Intake, Stage
 from veltrix.foundation.web import fallback_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.site.event.queue_page import QueuedRegistrationOperations
@@ -221,7 +221,7 @@ async def test_visitor_who_cannot_be_served_in_time_gets_a_page_that_reloads_its
         visits = asyncio.gather(*(platform.public.get(path, follow_redirects=True) for _ in range(400)))
         for _ in range(3):
             await asyncio.sleep(0)
-        asyncio.get_running_loop().skip(INTAKE_WAIT_MAX_S)
+        asyncio.get_running_loop().skip(limits.INTAKE_WAIT_MAX_S)
         responses = await visits
         assert {response.status_code for response in responses} == {200, 503}
         page = next(response for response in responses if response.status_code == 503)
