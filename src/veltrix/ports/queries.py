@@ -16,6 +16,7 @@ from veltrix.domain.events.counters import Counters
 from veltrix.domain.events.event import Event
 from veltrix.domain.events.programme import is_slot_key
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.figures import Places, places_of
 from veltrix.domain.orders.registration import SEATED, Entry, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import Slot
@@ -66,6 +67,12 @@ class EventView:
 
     def free_in(self, slot: Slot) -> int:
         return slot.free(self.slots_taken.get(slot.key, 0))
+
+    @property
+    def places(self) -> Places:
+        return places_of(
+            self.event.spec, {**self.slots_taken, **{pool.key: pool.taken for pool in self.pools}}
+        )
 
     @property
     def counters(self) -> Counters:
