@@ -590,7 +590,7 @@ PARTITIONS_MAX: Final = 4_096
 
 # -- deciding ------------------------------------------------------------------------------------
 BASE_RULES: Final = 11  # the oldest version in domain/rules; earlier ones are in domain/rules/legacy
-NEWEST_RULES: Final = 15  # repeats decider.py, so that settings need not import the rules
+NEWEST_RULES: Final = 16  # repeats decider.py, so that settings need not import the rules
 PROMOTIONS_PER_DECISION: Final = 64
 DRAWN_PER_DECISION: Final = 256
 ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more

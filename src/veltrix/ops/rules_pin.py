@@ -42,7 +42,7 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
     missing_fixes = [fix.summary for fix in Fix if fix.since > oldest]
     if oldest < Since.JOURNAL:
         missing_fixes.insert(0, _JOURNAL_SUMMARY)
-    consequence = f"holds back rules {NEWEST_RULES}: {'; '.join(missing_fixes)}"
+    consequence = f"holds back rules {NEWEST_RULES}: {'; '.join([*missing_fixes, 'new features'])}"
     if pinned >= NEWEST_RULES:
         return warning(
             _CHECK_NAME,

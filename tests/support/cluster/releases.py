@@ -10,6 +10,7 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT, SUPPORT
 
 RELEASES = {
+    "1.2.0": "67cc7e16",
     "1.1.0": "c60e3313",
     "1.0.0": "cccca286",
     "0.9.0": "1a6b25bb",

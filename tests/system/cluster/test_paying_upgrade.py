@@ -256,7 +256,8 @@ def stripe():
 
 @pytest.mark.alike  # only the first case runs without --full
 @pytest.mark.parametrize(
-    ("release", "pinned"), [("1.1.0", 14), ("1.0.0", 13), ("0.9.0", 12), ("0.8.0", 11), ("0.7.0", 10)]
+    ("release", "pinned"),
+    [("1.2.0", 15), ("1.1.0", 14), ("1.0.0", 13), ("0.9.0", 12), ("0.8.0", 11), ("0.7.0", 10)],
 )
 async def test_people_pay_during_an_upgrade_and_a_rollback(
     tmp_path, release, pinned, stripe, kafka_broker, postgres_server, etcd_server

@@ -45,12 +45,19 @@ class UpdateRepair:
         self._create_throttle = create_throttle
         self.work = DueWork(kind, requests, self._step, retries)
 
-    async def schedule(self, rules_version: int) -> None:
-        """Request the repair when a partition that already holds data has adopted this rules version."""
-        if rules_version >= Since.STORED_VAT:
-            now_ms = self._clock.now_ms()
-            await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
-            self.work.wake()
+    async def schedule(self, rules_version: int, command: str) -> None:
+        """Request the repair if, by adopting this version with `command`, a partition has left the old rules.
+
+        A partition can skip versions, so only the command's decision tells which rules it had before.
+        """
+        if rules_version < Since.STORED_VAT:
+            return
+        decided = await self._queries.decision(command)
+        if decided is not None and decided[0].rules_version >= Since.STORED_VAT:
+            return
+        now_ms = self._clock.now_ms()
+        await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
+        self.work.wake()
 
     async def _step(self, record: Record[int]) -> None:
         throttle = self._create_throttle()

@@ -3,6 +3,7 @@
 import asyncio
 from itertools import pairwise
 from random import Random
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -29,6 +30,8 @@ from tests.support.payments.restores import restorable_shop
 from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
+from veltrix.domain.rules_versions import Since
+from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.ops.audit import audit
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter
@@ -94,6 +97,15 @@ async def test_an_event_that_lost_nothing_gets_no_task():
         await change_vat(platform, event, 7, keep_sold_vat=True)
         await update(platform)
         assert (await vat_tasks(platform), await reported_tax(platform, event)) == ({}, [1900])
+
+
+@pytest.mark.parametrize(("rules", "scans"), [(LOSING_RULES, 1), (Since.STORED_VAT, 0)])
+async def test_only_an_update_from_the_losing_rules_scans_the_facts(monkeypatch, rules, scans):
+    repair = AsyncMock()
+    monkeypatch.setattr(VatRepair, "_repair", repair)
+    async with invoicing_platform(rules_version=rules) as (platform, _):
+        await update(platform)
+        assert repair.await_count == scans
 
 
 async def test_an_invoice_that_is_issued_again_on_its_own_leaves_the_task():

@@ -3,23 +3,11 @@
 Empty the list after a release.
 """
 
-from tests.support.released.stored import NEW_IN_TEMPLATES, ExpectedChange
+from tests.support.released.stored import ExpectedChange
 
 INTENDED = [
     ExpectedChange(
-        "Rules 15 decide unless the operator pins 14.", field=r".*\.rules_version", before=14, today=15
-    ),
-    NEW_IN_TEMPLATES,
-    ExpectedChange(
-        "The API's description explains more cases.",
-        r"manual basics: GET /openapi-core\.json #1",
-        r".*\.description",
-        today=lambda text: isinstance(text, str),
-    ),
-    ExpectedChange(
-        "A ticket's code has its own row, so that it does not wrap on a phone.",
-        r"manual templates: POST /v1/templates/reminder/en/preview #1",
-        r"body\.html",
+        "Rules 16 decide unless the operator pins 15.", field=r".*\.rules_version", before=15, today=16
     ),
 ]
 """The accepted differences.

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
+from veltrix.domain.facts import NumberedFact
 from veltrix.features.payments.online.reactions import PaymentReactions
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName
 from veltrix.pages.site.event.preloading import EventPreloader
@@ -13,17 +14,29 @@ from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
 
 
+class _Adoption(NamedTuple):
+    """A partition's change to a new version of the rules."""
+
+    rules_version: int
+    seq: int
+    command: str
+
+
+def _adoption_in(numbered: NumberedFact) -> _Adoption | None:
+    version = numbered.fact.rules_version
+    return _Adoption(version, numbered.seq, numbered.command) if version else None
+
+
 def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
     """List the reactions. Work that must follow a fact belongs here, and not among the listeners."""
     payments = PaymentReactions(base.stores.reactions, features.online_payments, base.stores.unaccounted)
 
-    async def resume_under_new_rules(_organizer: str, adoption: tuple[int, int]) -> None:
+    async def resume_under_new_rules(_organizer: str, adoption: _Adoption) -> None:
         """Schedule repairs and postponed work after a partition has adopted a new version of the rules."""
-        version, seq = adoption
-        if seq > 1:  # a new partition has nothing to repair
-            await features.repairs.vat.runner.schedule(version)
-            await features.repairs.postponements.runner.schedule(version)
-            await features.repairs.series.schedule(version)
+        repairs = features.repairs
+        if adoption.seq > 1:  # a new partition has nothing to repair
+            for repair in (repairs.vat.runner, repairs.postponements.runner, repairs.series):
+                await repair.schedule(adoption.rules_version, adoption.command)
         await payments.check_failures()
         await features.bank_refunds.files.schedule_unreserved_files()
 
@@ -38,12 +51,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         base.billing.reconciler.reaction,
         base.billing.cancelled_events.reaction,
         base.billing.vat_corrections.reaction,
-        Reaction(
-            ReactionName.NEW_RULES,
-            base.stores.reactions,
-            lambda numbered: (version, numbered.seq) if (version := numbered.fact.rules_version) else None,
-            resume_under_new_rules,
-        ),
+        Reaction(ReactionName.NEW_RULES, base.stores.reactions, _adoption_in, resume_under_new_rules),
     ]
 
 
