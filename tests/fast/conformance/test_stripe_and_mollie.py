@@ -159,6 +159,7 @@ async def test_forged_expired_or_unverifiable_stripe_webhook_is_rejected(stripe_
         (good, body, late_s),
         ("", body, None),
         ("t=1,t=2,v1=", body, None),
+        (f"t={'1' * 5000},v1=", body, None),
         (stripe_harness.double.signature(b"{}"), b"{}", None),
     ):
         with pytest.raises(Rejected):

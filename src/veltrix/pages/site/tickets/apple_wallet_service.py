@@ -15,6 +15,7 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.formats.formatting.formats import language_of
+from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.formats.wallets.pass_content import WalletPassContent
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.web.authorization import Audience
@@ -89,8 +90,9 @@ class AppleWalletOperations:
         phone = await self._updates.phones.get(_NO_ORGANIZER, request.params["device"])
         if phone is None:
             raise Problem("not_found")
-        since = lenient_query(request.scope).get("passesUpdatedSince", "")
-        since_ms = int(since) if since.isascii() and since.isdecimal() else -1
+        since_ms = whole_number(lenient_query(request.scope).get("passesUpdatedSince", ""))
+        if since_ms is None:
+            since_ms = -1  # before every change
         changed_ms_by_serial = {}
         for serial in phone.value.passes:
             record = await self._updates.passes.get(_NO_ORGANIZER, serial)

@@ -105,6 +105,7 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
             assert pushes[0][1:] == (pass_type, b"{}")
             changed = (await platform.public.get(f"{path}?passesUpdatedSince=0")).json()
             assert changed["serialNumbers"] == [serial]
+            assert (await platform.public.get(f"{path}?passesUpdatedSince={'1' * 5000}")).json() == changed
             unchanged = await platform.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
             assert unchanged.status_code == 204
             latest = await phone.get(f"{service}/passes/{pass_type}/{serial}")
