@@ -11,13 +11,20 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntFlag, auto
 from operator import attrgetter
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.values import replace
 from veltrix.ports.journal import Cursor
+
+ROW_FORMAT: Final = 2
+"""The format in which this release writes rows. Releases up to 1.2.0 write format 1.
+
+Rows of an older format stay in use until they are refilled. A release that changes what a row holds raises
+this number, and adds an index for it in place of `order_rows_before_format_2`.
+"""
 
 
 class Label(IntFlag):
@@ -102,6 +109,7 @@ class OrderRow(NamedTuple):
     movements: Sequence[Movement] = ()
     invoices: Collection[tuple[str, str]] = ()
     """The order and date of each invoice and credit note, without duplicates."""
+    format: int = ROW_FORMAT
 
 
 class SearchText(msgspec.Struct, array_like=True, gc=False):
@@ -197,6 +205,18 @@ class OrderRowWrites(Protocol):
         ...
 
 
+class OlderRows(Protocol):
+    """Finds the rows whose format is older than `ROW_FORMAT`. That is cheap if there are none."""
+
+    async def events_to_refill(self, organizer: str | None, limit: int) -> list[str]:
+        """Return some events that have such rows, of one organizer or of all."""
+        ...
+
+    async def rows_to_refill(self, event: str, limit: int) -> list[int]:
+        """Return the `seq` of some such rows of the event."""
+        ...
+
+
 class SearchTexts(Protocol):
     """The rows' search texts. A row may be written without one, and loses its text when it is replaced."""
 
@@ -229,7 +249,7 @@ class InvoiceRows(Protocol):
         ...
 
 
-class OrderRowStore(OrderRowWrites, SearchTexts, InvoiceRows, Protocol):
+class OrderRowStore(OrderRowWrites, OlderRows, SearchTexts, InvoiceRows, Protocol):
     async def totals(self, event: str) -> dict[str, int]:
         """Return the positive sums of the rows' figures, at a cost independent of the number of rows."""
         ...

@@ -15,6 +15,7 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
 from veltrix.ports.order_rows import (
+    ROW_FORMAT,
     EventChanges,
     EventTerms,
     Label,
@@ -87,6 +88,16 @@ class MemoryOrderRows:
     async def outdated_events(self) -> dict[str, str]:
         self._outdated = [event for event in self._outdated if self._labelled(event, Label.OUTDATED)]
         return {event: self._events[event].organizer for event in self._outdated}
+
+    async def events_to_refill(self, organizer: str | None, limit: int) -> list[str]:
+        events = [event for event, stored in self._events.items() if organizer in (None, stored.organizer)]
+        return [event for event in events if self._older_seqs(event)][:limit]
+
+    async def rows_to_refill(self, event: str, limit: int) -> list[int]:
+        return self._older_seqs(event)[:limit]
+
+    def _older_seqs(self, event: str) -> list[int]:
+        return [row.seq for row in self._rows[event].values() if row.format < ROW_FORMAT]
 
     async def without_text(self, partition: int, limit: int) -> list[int]:
         return list(self._without_text[partition].values())[:limit]

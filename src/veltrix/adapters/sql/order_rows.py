@@ -16,6 +16,7 @@ from veltrix.adapters.sql.tables import Run, placeholders
 from veltrix.domain.values import replace
 from veltrix.ports.journal import Cursor
 from veltrix.ports.order_rows import (
+    ROW_FORMAT,
     EventChanges,
     EventTerms,
     Label,
@@ -39,7 +40,8 @@ UPDATE registration.order_rows SET labels = labels | 1 WHERE event = $1 AND (lab
 _DELETE_ROWS: Final = "DELETE FROM registration.order_rows WHERE registration IN {} RETURNING figures"
 _DELETE_MOVEMENTS: Final = "DELETE FROM registration.order_movements WHERE registration IN {}"
 _ADD_ROWS: Final = """
-INSERT INTO registration.order_rows (event, registration, seq, arrival, labels, person, figures, search_text)
+INSERT INTO registration.order_rows
+    (event, registration, seq, arrival, labels, person, figures, search_text, format)
 VALUES {}
 """
 _ADD_MOVEMENTS: Final = """
@@ -61,6 +63,15 @@ _OUTDATED_EVENTS: Final = """
 SELECT event, organizer FROM registration.order_events
 WHERE event IN (SELECT event FROM registration.order_rows WHERE (labels & 1) = 1)
 """
+# The format is a literal, because a partial index cannot serve a parameter.
+_OLDER_ROWS: Final = f"FROM registration.order_rows AS orders WHERE format < {ROW_FORMAT}"
+_EVENTS_TO_REFILL: Final = f"SELECT DISTINCT event {_OLDER_ROWS} LIMIT $1"
+_ORGANIZERS_EVENTS_TO_REFILL: Final = f"""
+SELECT DISTINCT event {_OLDER_ROWS}
+    AND (SELECT organizer FROM registration.order_events WHERE event = orders.event) = $2
+LIMIT $1
+"""
+_ROWS_TO_REFILL: Final = f"SELECT seq {_OLDER_ROWS} AND event = $1 LIMIT $2"
 _TOTALS: Final = "SELECT name, amount FROM registration.order_totals WHERE event = $1 AND amount > 0"
 _SELECT: Final = """
 SELECT registration, seq FROM registration.order_rows WHERE event = $1 AND (labels & $2) <> 0
@@ -151,6 +162,16 @@ class SqlOrderRows(DerivedStore):
 
     async def outdated_events(self) -> dict[str, str]:
         return dict(await self._tables.read(_OUTDATED_EVENTS))
+
+    async def events_to_refill(self, organizer: str | None, limit: int) -> list[str]:
+        if organizer is None:
+            found = await self._tables.read(_EVENTS_TO_REFILL, limit)
+        else:
+            found = await self._tables.read(_ORGANIZERS_EVENTS_TO_REFILL, limit, organizer)
+        return [event for (event,) in found]
+
+    async def rows_to_refill(self, event: str, limit: int) -> list[int]:
+        return [seq for (seq,) in await self._tables.read(_ROWS_TO_REFILL, event, limit)]
 
     async def without_text(self, partition: int, limit: int) -> list[int]:
         return [seq for (seq,) in await self._tables.read(_WITHOUT_TEXT, partition, limit)]
@@ -243,6 +264,7 @@ async def _replace_rows(run: Run, change: EventChanges) -> None:
             row.person,
             json.encode(row.figures),
             texts.get(row.registration),
+            row.format,
         )
         for row in change.rows
     ]

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from veltrix.domain import limits
 from veltrix.features.organizers.aliases import accept_aliases
+from veltrix.features.registrations.order_rows.refill import refill_older_rows
 from veltrix.features.registrations.order_rows.text_writer import write_search_texts
 from veltrix.foundation.commands.progress import OffsetPoller
 from veltrix.foundation.commands.settings import Settings
@@ -131,6 +132,7 @@ class RegistrationService:
             "journal": base.journal.run(self.jobs.create_throttle),
             "erased-people": base.people.forget_erased(),
             "search-texts": write_search_texts(base.ports, base.orders.writer, self.jobs.create_throttle),
+            "older-order-rows": refill_older_rows(base.ports, base.orders.writer, self.jobs.create_throttle),
             "order-rows": base.orders.writer.run(self.jobs.create_throttle),
             **{f"reaction-{each.name}": each.run(self.jobs.create_throttle) for each in self.reactions},
             "backlogs": self._backlogs.work.run(),

@@ -11,6 +11,7 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryOrderRows
 from veltrix.domain import limits
+from veltrix.features.registrations.order_rows.figures import order_row
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.order_rows import Label
@@ -167,6 +168,40 @@ async def test_another_process_replaces_the_rows_that_a_cancellation_has_outdate
         orders = await second.of_event(event)
         assert (await orders.ids(Label.MONEY_KEPT), orders.count(Label.DUE)) == ([ada["id"]], 0)
         assert await second.events_needing_attention("acme") == ([event], True)
+
+
+def rows_of_an_earlier_release():
+    """Make every writer store rows of format 1, which lack figures."""
+
+    def older_row(*arguments):
+        return order_row(*arguments)._replace(format=1, figures={})
+
+    return patch("veltrix.features.registrations.order_rows.writer.order_row", older_row)
+
+
+async def test_rows_that_an_earlier_release_writes_are_refilled_in_the_background():
+    async with running_platform() as platform:
+        event, _, bo = await sale(platform)
+        await asyncio.sleep(60)
+        await pay(platform, bo)
+        with rows_of_an_earlier_release():
+            await process_without_feed(platform, platform.order_rows).writer.catch_up()
+        assert await platform.order_rows.events_to_refill("acme", 9) == [event]
+        with spy(platform.order_rows, "reset") as reset:
+            await asyncio.sleep(60)
+        assert (await platform.order_rows.events_to_refill("acme", 9), reset.await_count) == ([], 0)
+        assert (await platform.order_rows.totals(event))["labels/PAID"] == 2
+
+
+async def test_older_rows_make_their_organizer_incomplete_but_an_event_is_read_completely():
+    async with running_platform() as platform:
+        event, *_ = await sale(platform)
+        process = process_without_feed(platform, MemoryOrderRows())
+        with rows_of_an_earlier_release():
+            await process.writer.catch_up()
+        assert (await process.try_complete("acme"), await process.try_complete("other")) == (False, True)
+        assert (await process.of_event(event)).count(Label.ORDER) == 2
+        assert await process.try_complete("acme")
 
 
 @pytest.mark.parametrize(("scanned_max", "waits_for_rows"), [(3, False), (2, True)])

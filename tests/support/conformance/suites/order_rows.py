@@ -103,6 +103,19 @@ async def test_rows_are_outdated_until_they_are_replaced(rows):
     assert await rows.outdated_events() == {}
 
 
+async def test_rows_of_an_older_format_are_found_until_they_are_replaced(rows):
+    assert await rows.events_to_refill(None, 9) == []
+    await rows.write(0, FIRST, SECOND, gala(BO._replace(format=1), ADA._replace(format=1)))
+    assert await rows.events_to_refill(None, 9) == await rows.events_to_refill("acme", 9) == [GALA]
+    assert await rows.events_to_refill("other", 9) == await rows.rows_to_refill(TALK, 9) == []
+    assert (sorted(await rows.rows_to_refill(GALA, 9)), len(await rows.rows_to_refill(GALA, 1))) == (
+        [3, 4],
+        1,
+    )
+    await rows.write(0, SECOND, SECOND, gala(BO, ADA))
+    assert await rows.events_to_refill(None, 9) == []
+
+
 async def test_an_event_has_its_latest_terms_until_it_is_deleted(rows):
     assert list((await rows.event_terms("acme")).items()) == [(GALA, TERMS), (TALK, TERMS)]
     ended = TERMS._replace(is_current=False)

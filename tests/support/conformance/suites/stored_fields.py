@@ -163,7 +163,7 @@ async def test_order_rows_keep_every_field(order_row_store, fill):
     """Some fields only select, count or sort rows, and are checked by that effect."""
     before = Cursor()
     for cursor in (fill(Cursor), fill(Cursor)):
-        row = fill(OrderRow, registration=REGISTRATION, labels=~Label.OUTDATED)
+        row = fill(OrderRow, registration=REGISTRATION, labels=~Label.OUTDATED, format=1)
         earlier = OrderRow("reg_z", row.seq - 1, row.arrival - 1, Label.ORDER, row.person, {})
         texts = {"reg_z": fill(StoredText, public=fill(SearchText, registration="reg_z"))}
         changes = fill(EventChanges, event=EVENT, organizer="acme", rows=[row, earlier], texts=texts)
@@ -181,7 +181,8 @@ async def test_order_rows_keep_every_field(order_row_store, fill):
         for order, day in row.invoices:
             assert await store.events_invoicing("acme", [order]) == {EVENT}
             assert await store.events_invoiced_since("acme", day) == {EVENT}
-        checked = dict.fromkeys(("arrival", "person", "invoices"), ANY)
+        assert await store.rows_to_refill(EVENT, 10) == [row.seq]
+        checked = dict.fromkeys(("arrival", "person", "invoices", "format"), ANY)
         figures = await store.totals(EVENT)
         assert row == rebuilt(OrderRow, stored, figures=figures, movements=movements[::-1], **checked)
         assert changes == EventChanges(

@@ -97,13 +97,15 @@ CREATE TABLE order_rows (
     labels INTEGER NOT NULL,
     person TEXT NOT NULL,
     figures BLOB NOT NULL,
-    search_text TEXT
+    search_text TEXT,
+    format INTEGER NOT NULL DEFAULT 1
 ) STRICT;
 CREATE INDEX order_rows_by_arrival ON order_rows (event, arrival, labels);
 CREATE INDEX order_rows_by_person ON order_rows (event, person) WHERE person <> '';
 CREATE INDEX order_rows_by_seq ON order_rows (event, seq);
 CREATE INDEX order_rows_without_text ON order_rows (seq) WHERE search_text IS NULL;
 CREATE INDEX order_rows_outdated ON order_rows (event, labels) WHERE (labels & 1) = 1;
+CREATE INDEX order_rows_before_format_2 ON order_rows (event, format, seq) WHERE format < 2;
 
 -- The payments and sent refunds of each registration. The parts of one payment share their `key`.
 CREATE TABLE order_movements (

@@ -152,9 +152,29 @@ class OrderRows:
                 await self.writer.catch_up(partitions)
             if event in await self._store.outdated_events():
                 await self.writer.refresh(event)
+            if await self._store.rows_to_refill(event, 1):
+                await self.writer.refill(event)
         except PortError:  # lists and totals are also needed while the disk is full
             return await self._scan(event, sys.maxsize)
         return None
+
+    async def try_complete(self, organizer: str) -> bool:
+        """Bring the organizer's rows up to date for a view across events. Return whether they are complete.
+
+        This waits neither for rows that are far behind nor for those of an older format.
+        """
+        if not await self.try_catch_up():
+            return False
+        try:
+            for event, owner in (await self._store.outdated_events()).items():
+                if owner == organizer:
+                    await self.writer.refresh(event)
+        except PortError:
+            return False
+        if await self._store.events_to_refill(organizer, 1):
+            self.writer.may_have_older_rows.set()
+            return False
+        return True
 
     async def of_organizer(
         self, organizer: str, labels: Label

@@ -2,7 +2,7 @@
 
 Rows depend only on the facts up to the cursor, so all processes compute the same rows, and a rebuild does
 too. A change of an event can affect any number of rows. Such a change only marks the rows as outdated, and
-`refresh` then replaces them a page at a time.
+`refresh` then replaces them a page at a time. `refill` does the same for rows of an older format.
 """
 
 from __future__ import annotations
@@ -53,6 +53,8 @@ class OrderRowWriter(FactReader[int]):
         self.written_partitions = set(range(partitions))
         """The partitions in which this process may have left rows without a search text."""
         self.has_written = asyncio.Event()
+        self.may_have_older_rows = asyncio.Event()
+        """Set when another process, which may be of an earlier release, has written rows."""
         self._may_have_outdated = True
         self._last_pages: dict[int, tuple[Cursor, dict[str, NumberedFact]]] = {}
         """By partition: the cursor after this process's last write, and the newest fact of each event in it.
@@ -77,8 +79,22 @@ class OrderRowWriter(FactReader[int]):
                 await self._write(partition, cursor, cursor, facts)
             await throttle()
 
+    async def refill(self, event: str, throttle: Throttle = yield_to_event_loop) -> None:
+        """Replace the event's rows of an older format."""
+        partition = partition_of(event)
+        while True:
+            async with self._write_lock:
+                cursor = await self._verified_cursor(partition)
+                seqs = await self._rows.rows_to_refill(event, limits.ORDER_ROWS_PAGE)
+                if not seqs:
+                    return
+                await self._write(partition, cursor, cursor, await read_facts(self._queries, partition, seqs))
+            await throttle()
+
     async def _process_due_partitions(self, throttle: Throttle) -> None:
         await super()._process_due_partitions(throttle)
+        if not all(state.is_writer for state in self._writer_states):
+            self.may_have_older_rows.set()
         if not self._may_have_outdated:
             return
         self._may_have_outdated = False
@@ -119,6 +135,8 @@ class OrderRowWriter(FactReader[int]):
             self._may_have_outdated |= is_takeover or any(change.outdated for change in changes)
             if is_takeover or any(len(change.texts) < len(change.rows) for change in changes):
                 self.note_written(partition)
+            if is_takeover:
+                self.may_have_older_rows.set()
         return is_written
 
     async def _texts(self, orders: Sequence[Registration]) -> dict[str, StoredText]:

@@ -98,7 +98,8 @@ CREATE TABLE registration.order_rows (
     labels bigint NOT NULL,
     person text COLLATE "C" NOT NULL,
     figures bytea NOT NULL,
-    search_text text
+    search_text text,
+    format integer NOT NULL DEFAULT 1
 );
 CREATE INDEX order_rows_by_arrival ON registration.order_rows (event, arrival, labels);
 CREATE INDEX order_rows_by_person ON registration.order_rows (event, person) WHERE person <> '';
