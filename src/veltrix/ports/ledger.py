@@ -198,9 +198,11 @@ def occupied_seat_rows(changes: Changes) -> list[tuple[str, str | None, int]]:
     the tickets, not from the decider's own list, so that the primary key is an independent check.
     """
     events = {row.event.id for row in changes.events if row.event.spec.hall is not None}
+    if not events:
+        return []
     return [
         (registration.event, registration.seat_of(ticket), ticket.number)
-        for registration in (changes.registrations if events else ())
+        for registration in changes.registrations
         if registration.event in events
         for ticket in registration.tickets(with_ended=True)
     ]

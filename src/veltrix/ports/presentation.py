@@ -98,9 +98,9 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
             return NO_HOLDER
         if spec.sells_passes or event.status is EventStatus.CANCELLED or not may_join(event, registration):
             return NO_HOLDER
-        items = _held_items(
-            registration, (ticket_numbers,) if isinstance(ticket_numbers, int) else ticket_numbers
-        )
+        if isinstance(ticket_numbers, int):
+            ticket_numbers = (ticket_numbers,)
+        items = _held_items(registration, ticket_numbers)
         if not items:
             return NO_HOLDER
         held_types = list(dict.fromkeys(item.ticket_type for item in items))

@@ -107,26 +107,30 @@ class Filter:
 
     def matches(self, registration: Registration) -> bool:
         """Return whether a registration of the event meets the conditions."""
-        return (
-            registration.status is not RegistrationStatus.DELETED
-            and (self.statuses is None or registration.status in self.statuses)
-            and (self.person is None or registration.person == self.person)
-            and (
-                self.guest is None
-                or any(ticket.person == self.guest for ticket in registration.guests(with_ended=True))
-            )
-            and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
-            and (
-                self.ticket_type is None
-                or any(
-                    ticket.ticket_type in self.ticket_type.split(",")
-                    for ticket in registration.priced_units()
-                )
-            )
-            and (self.addon is None or self.addon in [ticket.ticket_type for ticket in registration.addons()])
-            and (self.checked_in is None or self.checked_in == registration.checked_in())
-            and (not self.waiting_addons or (registration.status in SEATED and registration.waits()))
-        )
+        if registration.status is RegistrationStatus.DELETED:
+            return False
+        if self.statuses is not None and registration.status not in self.statuses:
+            return False
+        if self.person is not None and registration.person != self.person:
+            return False
+        if self.payments is not None and self.payments.isdisjoint(registration.payment_states()):
+            return False
+        if self.waiting_addons and not (registration.status in SEATED and registration.waits()):
+            return False
+        return self._matches_tickets(registration)
+
+    def _matches_tickets(self, registration: Registration) -> bool:
+        if self.guest is not None:
+            guests = registration.guests(with_ended=True)
+            if not any(ticket.person == self.guest for ticket in guests):
+                return False
+        if self.ticket_type is not None:
+            wanted_types = self.ticket_type.split(",")
+            if not any(ticket.ticket_type in wanted_types for ticket in registration.priced_units()):
+                return False
+        if self.addon is not None and all(addon.ticket_type != self.addon for addon in registration.addons()):
+            return False
+        return self.checked_in is None or self.checked_in == registration.checked_in()
 
 
 class Mention(NamedTuple):

@@ -105,12 +105,13 @@ def _bundled_names(bundle: Bundle) -> Iterator[str]:
 
 def _bundle(bundle: Bundle, sources: Mapping[str, Traversable]) -> bytes:
     """Concatenate a bundle's scripts, and strip the `export` keywords, which exist only for the linter."""
-    scripts = (
-        _minify_script(sources[part])
-        if isinstance(part, str)
-        else b"if (document.querySelector(%a)) {\n%b}\n" % (part.selector, _bundle(part.names, sources))
-        for part in bundle
-    )
+    scripts = []
+    for part in bundle:
+        if isinstance(part, str):
+            scripts.append(_minify_script(sources[part]))
+        else:
+            nested_script = _bundle(part.names, sources)
+            scripts.append(b"if (document.querySelector(%a)) {\n%b}\n" % (part.selector, nested_script))
     return _EXPORTS.sub(b"", b"".join(scripts))
 
 

@@ -1,6 +1,13 @@
-"""Admin actions: queued tasks for the notification service, such as resending notices or pinging an endpoint.
+"""Admin actions: the queue through which other services ask the notification service to do something.
 
-A notice is one mail or webhook to one recipient.
+For example, an organizer asks for a test webhook. The API appends an `AdminAction` of the kind `PING` to
+`AdminActions`. The notification service reads the actions in order, and applies each to the delivery queue
+through `ActionExecutor` (see `services/notification/admin_actions.py`).
+
+A notice is an entry of the delivery queue: one mail or webhook to one recipient. A held notice may already
+have been sent, and waits for an operator's decision. A direct mail, such as a sign-in link, is rendered by
+its sender and travels inside its action. All kinds of action share one stored record, so `AdminActionKind`
+says what the fields mean for each kind.
 """
 
 from __future__ import annotations
@@ -19,9 +26,9 @@ from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeFilter, No
 REPLAYABLE_STATUSES: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.UNKNOWN}
 )
-"""The statuses that a replay reopens by default."""
+"""The statuses of the notices that a `REPLAY` action sends again, unless its filter selects others."""
 DIRECT_RECIPIENT: Final = "test"
-"""The stored recipient of the notices of all direct mails."""
+"""The placeholder in `Notice.recipient` of every direct mail. The real address is in the encrypted mail."""
 
 
 def ping_id(action: AdminAction) -> str:
@@ -30,7 +37,7 @@ def ping_id(action: AdminAction) -> str:
 
 
 def direct_mail_id(seq: int, channel: str) -> str:
-    """Return the id of the notice that sends the mail of the `test_mail` action `seq`."""
+    """Return the id of the notice that sends the mail of the `DIRECT_MAIL` action number `seq`."""
     return notice_id(ACTION_PARTITION, seq, DIRECT_RECIPIENT, channel)
 
 
@@ -38,19 +45,23 @@ class AdminActionKind(StrEnum):
     """The kind of an admin action, which determines how the fields of `AdminAction` are used."""
 
     REPLAY = "replay"
-    """Reopen finished notices under the same ids. With a `target`, retry a bounced mail later."""
+    """Send the finished notices that `wanted` selects again, under the same ids.
+
+    If `target` is set, the action reports a temporary bounce, which `target` describes. The mails in
+    `wanted.ids` are then retried later.
+    """
     RELEASE = "release"
     """Send held notices."""
     DROP = "drop"
-    """Suppress held notices.
+    """Give up on held notices without sending them.
 
-    With a `target`, also give up on one accepted mail that has bounced, and store `target` as its detail
-    text.
+    If `target` is set, the action also reports a permanent bounce, which `target` describes. The mails in
+    `wanted.ids` are then marked as refused.
     """
     PING = "ping"
     """Post a test webhook to an endpoint."""
     ENABLE = "enable"
-    """Reset a target that is disabled or whose circuit breaker is open."""
+    """Resume deliveries to the endpoint or mail server `target`, which was disabled or paused by failures."""
     UNBOUNCE = "unbounce"
     """Clear the bounce status of `addresses`."""
     DIRECT_MAIL = "test_mail"  # the stored name, from when only test mails were sent this way
@@ -62,10 +73,11 @@ class AdminActionKind(StrEnum):
     TICKETS = "tickets"
     """Send the people in `addresses` all their tickets for the event in `wanted`."""
     MESSAGE = "message"
-    """Without a `target`, start a message to attendees, with the encrypted `MessageContent` in `payload`.
+    """A step in sending an organizer's message to attendees.
 
-    With the starting action's number as `target`, send the message to `addresses`; `wanted.ids` lists their
-    registrations in the same order.
+    The first action has no `target`, and stores the encrypted `MessageContent` in `payload`. Each later
+    action adds a batch of recipients: `target` is the first action's number, `addresses` lists the
+    recipients, and `wanted.ids` lists their registrations in the same order.
     """
     WEBHOOK = "webhook"
     """Post the `RecordChange` in `payload` to an endpoint."""
@@ -73,7 +85,7 @@ class AdminActionKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class MessageText:
-    """What a message says in one language (BCP 47), with the variables of mail templates."""
+    """An organizer's message in one language (BCP 47). The texts may use the variables of mail templates."""
 
     locale: str
     subject: str
@@ -82,7 +94,7 @@ class MessageText:
 
 @dataclass(frozen=True, slots=True)
 class MessageContent:
-    """A message. It is not sent after `expires_ms`; 0 is never."""
+    """An organizer's message in all its languages. It is not sent after `expires_ms`, unless that is 0."""
 
     texts: tuple[MessageText, ...]
     expires_ms: int = 0
@@ -111,7 +123,7 @@ class AdminAction:
 
 
 class AdminActions(Protocol):
-    """Admin actions; append-only, except that payloads are emptied."""
+    """The stored queue of admin actions. It is append-only, except that payloads can be cleared."""
 
     async def add_action(self, action: AdminAction) -> int:
         """Append an action; returns its sequence number when it is durable.
@@ -152,7 +164,8 @@ class AdminActions(Protocol):
 class Progress:
     """How far the admin actions have been carried out.
 
-    The actions up to `seq` are complete. The next action has reached the notice at the position `place`.
+    The actions up to number `seq` are complete. An action that affects many notices runs in pages, and
+    `place` is the position of the notice that the next action has reached.
     """
 
     seq: int = 0

@@ -84,7 +84,8 @@ class Turns:
 
     def served(self, lanes: Sequence[Lane]) -> None:
         """Move the lanes that have contributed to a claim, and their targets, to the end of the order."""
-        self._turn += bool(lanes)
+        if lanes:
+            self._turn += 1
         for lane in lanes:
             if self._last_turns.get(lane.target) != self._turn:
                 self._claims[lane.target] += 1

@@ -92,9 +92,10 @@ class MailBudgets:
             )
             if allowed_count:
                 usage = [*usage, (now_ms, allowed_count)]
-            if usage == stored or await self._stores.action_executor.change_mail_usage(
-                target, usage, version
-            ):
+            if usage == stored:
+                break
+            # The write fails if another process has changed the usage since it was read.
+            if await self._stores.action_executor.change_mail_usage(target, usage, version):
                 break
         self._reservations |= {notice.id: (target, now_ms) for notice in notices[:allowed_count]}
         return {notice.id: self._wait_ms(notice, budget, usage, now_ms) for notice in notices[allowed_count:]}
@@ -106,7 +107,8 @@ class MailBudgets:
         """
         priority = _priority(notice)
         # Mails that were counted just now may turn out not to be sent.
-        settled_usage = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
+        settled_until_ms = now_ms - limits.MAIL_BUDGET_MARGIN_MS
+        settled_usage = [(at_ms, count) for at_ms, count in usage if at_ms <= settled_until_ms]
         lane = lane_of(notice)
         first_due_ms, mails_ahead = self._postponed.get(lane, (0, 0))
         if first_due_ms <= now_ms:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from cachetools import LRUCache
 
@@ -34,20 +34,25 @@ class RecentFacts:
         return self._cache.pop(notice, None)
 
 
+class _CachedEvent(NamedTuple):
+    event: Event
+    cached_s: float
+    """The monotonic time at which the event was cached."""
+
+
 @dataclass(slots=True)
 class NoticeEvents:
     """A cache of events. Entries expire after `_EVENT_FRESH_S`, and facts update them sooner."""
 
     queries: Queries
     clock: Clock
-    _cache: dict[str, tuple[Event, float]] = field(default_factory=dict)
-    """Each event with the monotonic time at which it was cached, by event id."""
+    _cache: dict[str, _CachedEvent] = field(default_factory=dict)
     _skipped_ticket_numbers: dict[str, int] = field(default_factory=dict)
 
     def put(self, event: Event) -> None:
         """Keep an event, unless a newer version is known."""
         cached = self._cache.get(event.id)
-        if cached is not None and cached[0].version > event.version:
+        if cached is not None and cached.event.version > event.version:
             return
         self._keep(event)
 
@@ -55,14 +60,14 @@ class NoticeEvents:
         """The event, or None if the ledger has none of that id."""
         cached = self._cache.get(event)
         was_loaded = event in self._skipped_ticket_numbers
-        if cached is not None and was_loaded and self.clock.monotonic_s() - cached[1] < _EVENT_FRESH_S:
-            return cached[0]
+        if cached is not None and was_loaded and self.clock.monotonic_s() - cached.cached_s < _EVENT_FRESH_S:
+            return cached.event
         view = await self.queries.event(event)
         if view is None:
             return None
         self.put(view.event)
         self._skipped_ticket_numbers[event] = view.counters.tickets_skipped
-        return self._cache[event][0]  # a fact may have had a newer version, also during the read
+        return self._cache[event].event  # a fact may have had a newer version, also during the read
 
     def skipped_ticket_numbers(self, event: str) -> int:
         """Return how many ticket numbers were skipped by restores from backup.
@@ -77,4 +82,4 @@ class NoticeEvents:
             oldest = next(iter(self._cache))
             del self._cache[oldest]
             self._skipped_ticket_numbers.pop(oldest, None)
-        self._cache[event.id] = (event, self.clock.monotonic_s())
+        self._cache[event.id] = _CachedEvent(event, self.clock.monotonic_s())

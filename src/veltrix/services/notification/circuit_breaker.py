@@ -92,7 +92,8 @@ class CircuitBreakers:
         """Count the targets by breaker state. `TRANSPORT` is no real target; see `announce_transport`."""
         counts = dict.fromkeys(TargetState, 0)
         for target in self._targets.values():
-            counts[target.state] += target.name != TRANSPORT
+            if target.name != TRANSPORT:
+                counts[target.state] += 1
         return counts
 
     def concurrency_limits(

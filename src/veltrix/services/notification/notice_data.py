@@ -275,10 +275,10 @@ class NoticeDataLoader:
             and data.payload is data.registration.payload
             and data.registration.tickets()
         ]
-        earlier_ids = (
-            await self.queries.earlier([data.registration for data in first_mails]) if first_mails else {}
-        )
-        for data in first_mails if earlier_ids else ():
+        if not first_mails:
+            return
+        earlier_ids = await self.queries.earlier([data.registration for data in first_mails])
+        for data in first_mails:
             earlier = earlier_ids.get(data.registration.id)
             registration = None if earlier is None else await self.queries.registration(earlier)
             # Mention the earlier order only if the contact still has a ticket in it, so that the mail does

@@ -32,24 +32,24 @@ async def is_overtaken(notices: Notices, claimed: ClaimedNotice) -> bool:
     notice = claimed.notice
     # Each claim and each release increments the fencing token, so a token of 1 means that neither preceded.
     is_first_claim = claimed.fence <= 1
+    if notice.to_endpoint or not notice.registration:
+        return False
     # An organizer's message is checked even on its first claim, as it may have waited before it was queued.
-    if (
-        (is_first_claim and notice.kind != NoticeKind.MESSAGE)
-        or notice.to_endpoint
-        or not notice.registration
-    ):
+    if is_first_claim and notice.kind != NoticeKind.MESSAGE:
         return False
     history = await notices.of_registration(notice.registration)
     # The detail says why the mail has waited. A mail that is sent again on request has none.
     reason = next(detail for other, *_, detail in history if other.id == notice.id)
     was_held = reason in (HELD, HELD_UNKNOWN)
-    return (is_first_claim or bool(reason)) and any(
-        _contradicts(other.kind, notice.kind) or (was_held and _has_same_topic(other.kind, notice.kind))
-        for other, status, *_ in history
-        if status is NoticeStatus.ACCEPTED
-        and other.created_ms > notice.created_ms
-        and (other.recipient, other.channel) == (notice.recipient, notice.channel)
-    )
+    if not (is_first_claim or reason):
+        return False
+    for other, status, *_ in history:
+        is_newer_delivery = status is NoticeStatus.ACCEPTED and other.created_ms > notice.created_ms
+        if not is_newer_delivery or (other.recipient, other.channel) != (notice.recipient, notice.channel):
+            continue
+        if _contradicts(other.kind, notice.kind) or (was_held and _has_same_topic(other.kind, notice.kind)):
+            return True
+    return False
 
 
 def _contradicts(later_kind: str, earlier_kind: str) -> bool:

@@ -37,13 +37,15 @@ class PlanningHorizon:
         to a payer, since a refund should follow the event's cancellation. `claimed.fence` grows with every
         claim, which bounds the wait if planning is stuck.
         """
-        # Each claim and each requeue increments `fence`, hence the factor of 2.
         notice = claimed.notice
-        return (
-            notice.created_ms > min(self.planned_ms, self._fan_outs_ms.get(notice.organizer, self.planned_ms))
-            and (bool(notice.thread) or notice.kind == NoticeKind.MESSAGE or spec_of(notice.kind).for_payer)
-            and claimed.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX
+        horizon_ms = min(self.planned_ms, self._fan_outs_ms.get(notice.organizer, self.planned_ms))
+        if notice.created_ms <= horizon_ms:
+            return False
+        is_ordered = (
+            bool(notice.thread) or notice.kind == NoticeKind.MESSAGE or spec_of(notice.kind).for_payer
         )
+        # Each claim and each requeue increments `fence`, hence the factor of 2.
+        return is_ordered and claimed.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX
 
     async def refresh(self) -> None:
         """Set `planned_ms` to the time of the oldest unplanned fact or admin action, or to now if there is

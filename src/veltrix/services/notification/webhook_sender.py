@@ -100,9 +100,11 @@ class WebhookEndpoints:
             for endpoint in self._by_organizer.get(numbered.fact.organizer, ())
             if endpoint.enabled and not endpoint.kinds.isdisjoint(CHANGE_KINDS)
         ]
+        if not endpoints:
+            return []
         return [
             Subscription(endpoint, change.kind.value, position)
-            for position, change in enumerate(changes_of(numbered) if endpoints else (), 1)
+            for position, change in enumerate(changes_of(numbered), 1)
             for endpoint in endpoints
             if change.kind in endpoint.kinds
         ]

@@ -39,9 +39,8 @@ async def abandoned_keys(ledger: Ledger, partition: int, unaccepted: Sequence[De
     """Return the ids of the keys that these unaccepted commands name and that no stored registration uses."""
     # A decision's `subject` is the id of the object that its command concerned.
     registration_ids = {decision.subject for decision in unaccepted if is_id(REGISTRATION, decision.subject)}
-    stored = (
-        await ledger.load(partition, RequiredKeys(registrations=registration_ids))
-    ).registrations.values()
+    loaded = await ledger.load(partition, RequiredKeys(registrations=registration_ids))
+    stored = loaded.registrations.values()
     in_use = {
         payload.key_id for registration in stored if registration for payload, _ in payloads_of(registration)
     }

@@ -32,8 +32,10 @@ async def load_state(
         for entry in entries
         if isinstance(entry.decoded, Envelope) and type(entry.decoded.body) is RecordPayment
     ]
+    if not payments:
+        return
     # Allow one round for each successive transfer, and a final round for the last recipient's person.
-    for _ in range(limits.PASSED_ON_FOLLOWED + 1 if payments else 0):
+    for _ in range(limits.PASSED_ON_FOLLOWED + 1):
         needs = _needs_of_transfers(state, payments)
         if not (needs.registrations or needs.people):
             return

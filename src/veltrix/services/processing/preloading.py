@@ -38,7 +38,9 @@ class Preloader:
 
     async def give_way_to(self, batch: Sequence[Entry]) -> None:
         """Finish or skip the loading of a batch's events, so that no event is read while it changes."""
-        for entry in batch if self._pending or self._loading else ():
+        if not (self._pending or self._loading):
+            return
+        for entry in batch:
             if isinstance(entry.decoded, Envelope):
                 self._pending.pop(entry.decoded.event, None)
                 if ended := self._loading.get(entry.decoded.event):

@@ -318,7 +318,9 @@ def _changed_data(fact: Fact) -> tuple[str, str]:
     """
     registration = fact.registration
     assert registration is not None, "a change is about a registration"
-    for ticket in registration.guests(with_ended=True) if fact.ticket_number is not None else ():
-        if ticket.number == fact.ticket_number and ticket.payload is not None and ticket.person is not UNSET:
-            return ticket.person, ticket.payload.key_id
+    if fact.ticket_number is not None:
+        for ticket in registration.guests(with_ended=True):
+            is_changed_ticket = ticket.number == fact.ticket_number
+            if is_changed_ticket and ticket.payload is not None and ticket.person is not UNSET:
+                return ticket.person, ticket.payload.key_id
     return registration.person, registration.payload.key_id

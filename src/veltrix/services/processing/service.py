@@ -232,18 +232,18 @@ class ProcessingService:
                     return
             except PortError as error:
                 self._unavailable.add(partition)
-                deciding = partition in self._processors
-                self._log_interruption(
-                    partition, error, deciding and self._standstill.record_failure(partition, error)
-                )
+                was_deciding = partition in self._processors
+                is_first_failure = was_deciding and self._standstill.record_failure(partition, error)
+                self._log_interruption(partition, error, is_first_failure)
             except Exception as error:  # a bug; nothing is decided while it lasts, but it may be temporary
                 self._standstill.record_failure(partition, error)
                 _log.exception("deciding_failed", partition=partition)
             finally:
                 if partition in self._processors:
-                    reason = (
-                        "stopping" if self._stopping.is_set() else "lost" if _is_lost(grant) else "failed"
-                    )
+                    if self._stopping.is_set():
+                        reason = "stopping"
+                    else:
+                        reason = "lost" if _is_lost(grant) else "failed"
                     _log.info("partition_given_up", partition=partition, reason=reason)
                 self._processors.pop(partition, None)
                 if self._lag_watch is not None:

@@ -80,24 +80,19 @@ class TimeCorrection:
         """
         now_s = self.clock.monotonic_s()
         clock_difference_ms = self.clock.now_ms() - round(now_s * 1000)
-        if (
-            self._clock_difference_ms is not None
-            and self._clock_difference_ms - clock_difference_ms > limits.TIME_BACK_MIN_MS
-        ):
-            self._last_backward_jump = (
-                now_s + limits.CLOCK_RETRY_S,
-                self._clock_difference_ms - clock_difference_ms,
-            )
+        if self._clock_difference_ms is not None:
+            jump_ms = self._clock_difference_ms - clock_difference_ms
+            if jump_ms > limits.TIME_BACK_MIN_MS:
+                self._last_backward_jump = (now_s + limits.CLOCK_RETRY_S, jump_ms)
         self._clock_difference_ms = clock_difference_ms
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Yield a diagnosis if log time was corrected within the last hour."""
-        if (
-            self._last_correction is None
-            or self.clock.monotonic_s() - self._last_correction[0] > limits.CLOCK_JUMP_REPORTED_S
-        ):
+        if self._last_correction is None:
             return
-        _, deviation_ms = self._last_correction
+        corrected_s, deviation_ms = self._last_correction
+        if self.clock.monotonic_s() - corrected_s > limits.CLOCK_JUMP_REPORTED_S:
+            return
         deviation = f"{abs(deviation_ms) // 1000:,} s {'ahead' if deviation_ms > 0 else 'behind'}"
         yield Diagnosis(
             "clock",

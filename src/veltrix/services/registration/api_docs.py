@@ -107,18 +107,20 @@ def _filter_by_words(operations: Sequence[dict[str, Any]], words: Sequence[str])
     return list(filter(matches, operations))
 
 
+def _example_text(example: object) -> str:
+    """Return a text example as it is, and any other example as indented JSON."""
+    if isinstance(example, str):
+        return example
+    return msgspec.json.format(msgspec.json.encode(example), indent=2).decode()
+
+
 def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:
     """The operations of the API by topic, from its OpenAPI description."""
     groups: dict[str, list[dict[str, Any]]] = {tag["name"]: [] for tag in description["tags"]}
     for path, methods in description["paths"].items():
         for method, operation in methods.items():
             bodies = [
-                {
-                    "media_type": media_type,
-                    "example": content["example"]
-                    if isinstance(content["example"], str)
-                    else msgspec.json.format(msgspec.json.encode(content["example"]), indent=2).decode(),
-                }
+                {"media_type": media_type, "example": _example_text(content["example"])}
                 for media_type, content in operation.get("requestBody", {}).get("content", {}).items()
                 if "example" in content  # not for files
             ]

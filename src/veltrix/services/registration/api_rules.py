@@ -43,12 +43,10 @@ def apply_api_rules(
     operations: Iterable[Operation], queries: Queries, locks: Locks, body_max_bytes: int
 ) -> list[Operation]:
     """Return the operations in the same order, with the shared rules applied to the API operations."""
-    by_route = {
-        (operation.method, operation.path): with_masked_ibans(operation)
-        if operation.masks_ibans
-        else operation
-        for operation in operations
-    }
+    by_route: dict[tuple[str, str], Operation] = {}
+    for operation in operations:
+        masked = with_masked_ibans(operation) if operation.masks_ibans else operation
+        by_route[operation.method, operation.path] = masked
     for (method, path), operation in by_route.items():
         if operation.accepts and operation.body:
             read_before = by_route["GET", path] if method in _EDIT_METHODS else None
@@ -95,7 +93,9 @@ def _with_dry_run_check(operation: Operation, body_max_bytes: int) -> Operation:
         return operation
 
     def check_query(request: HttpRequest) -> Awaitable[Sendable]:
-        if (query := request.scope["query_string"]) and (match := _DRY_RUN.search(unquote_to_bytes(query))):
+        query = request.scope["query_string"]
+        match = _DRY_RUN.search(unquote_to_bytes(query)) if query else None
+        if match:
             raise invalid_query(match[1].decode(), "unknown_field")
         return operation.handler(request)
 

@@ -214,7 +214,8 @@ class App:
         if not self._public_path.path and scope["path"].startswith(API):
             return scope, *self.paths.find(scope["path"])
         unprefixed = self._public_path.strip_prefix(scope)
-        for candidate in (scope,) if unprefixed is None else (unprefixed, scope):
+        candidates = (scope,) if unprefixed is None else (unprefixed, scope)
+        for candidate in candidates:
             normalized = candidate if candidate["path"].startswith(API) else repair_url(candidate)
             endpoint, params = self.paths.find(normalized["path"])
             if endpoint is not UNKNOWN_PATH:

@@ -231,13 +231,13 @@ class OpenApiBuilder:
         self._operations = [operation for operation in operations if operation.documented]
         self._version = version
         self._base_url = base_url
-        body_types = {
-            repr(body_type): body_type
-            for operation in self._operations
-            for body in (*operation.body, *operation.answers.values(), _UNDECIDED)
-            if body is not None and body.type is not None
-            for body_type in (body.type if isinstance(body.type, tuple) else (body.patch_of or body.type,))
-        }
+        body_types: dict[str, Any] = {}  # by `repr`, to drop duplicates
+        for operation in self._operations:
+            for body in (*operation.body, *operation.answers.values(), _UNDECIDED):
+                if body is None or body.type is None:
+                    continue
+                alternatives = body.type if isinstance(body.type, tuple) else (body.patch_of or body.type,)
+                body_types |= {repr(body_type): body_type for body_type in alternatives}
         types = [*body_types.values(), ProblemBody, RegistrationOut]
         schemas, self._components = schemas_of(types)
         name_constants(self._components)

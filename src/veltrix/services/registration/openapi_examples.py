@@ -100,16 +100,16 @@ class ExampleBuilder:
         if "enum" in schema:
             return value in schema["enum"]
         if isinstance(value, dict) and schema.get("type") == "object":
-            properties, additional = (
-                schema.get("properties", {}),
-                schema.get("additionalProperties", not schema.get("properties")),
-            )
-            member_schemas = [properties.get(name, additional) for name in value]
-            return all(
-                member_schema is True
-                or (member_schema is not False and self._matches_schema(value[name], member_schema))
-                for name, member_schema in zip(value, member_schemas, strict=True)
-            )
+            properties = schema.get("properties", {})
+            additional = schema.get("additionalProperties", not properties)
+            for name, member in value.items():
+                # In JSON Schema, True allows any value and False allows none.
+                member_schema = properties.get(name, additional)
+                if member_schema is True:
+                    continue
+                if member_schema is False or not self._matches_schema(member, member_schema):
+                    return False
+            return True
         if isinstance(value, list) and schema.get("type") == "array":
             return all(self._matches_schema(item, schema["items"]) for item in value)
         return schema.get("type") in _JSON_TYPES.get(type(value), ())

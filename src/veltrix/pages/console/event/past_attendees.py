@@ -53,11 +53,10 @@ def selected_past_events(fields: Fields) -> list[str]:
 
 def past_event_fields(events: list[str]) -> Fields:
     """Return the form fields that select the attendees of `events` as recipients."""
-    return (
-        {"audience": PAST_ATTENDEES_AUDIENCE, **{f"{_EVENT_FIELD_PREFIX}{event}": "1" for event in events}}
-        if events
-        else {}
-    )
+    if not events:
+        return {}
+    checkboxes = {f"{_EVENT_FIELD_PREFIX}{event}": "1" for event in events}
+    return {"audience": PAST_ATTENDEES_AUDIENCE, **checkboxes}
 
 
 async def read_past_audience(visitor: Visitor, event: EventOut, fields: Fields) -> EarlierReach:

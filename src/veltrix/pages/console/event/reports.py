@@ -106,7 +106,9 @@ async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
     if not any(question.kind in _CHOICE_KINDS for question in event.form.questions):
         return None
     report = await visitor.api.read(Report, f"/v1/events/{event.id}/report")
-    for question in report.questions if report.complete else ():
+    if not report.complete:
+        return None
+    for question in report.questions:
         if question.kind in _CHOICE_KINDS and question.answered.places:
             answers = [answer for answer in question.answers if answer.places][:_OVERVIEW_ANSWERS_MAX]
             return Answers(question, [_line(event, question, answer, "") for answer in answers])

@@ -198,7 +198,9 @@ async def _transfers(visitor: Visitor, file: str) -> list[FileTransfer]:
 
 
 async def _chosen_transfer(visitor: Visitor, fields: Fields) -> FileTransfer:
-    for transfer in await _transfers(visitor, fields["file"]) if fields.get("file") else ():
+    if not fields.get("file"):
+        raise Problem("not_found")
+    for transfer in await _transfers(visitor, fields["file"]):
         if str(transfer.number) == fields.get("transfer"):
             return transfer
     raise Problem("not_found")

@@ -57,18 +57,17 @@ async def start_accounting_export(visitor: Visitor, fields: Fields) -> HttpRespo
     month = fields.get("month", "")
     try:
         unmatched_payments = [] if has_confirmed(fields) else (await read_unmatched_payments(visitor)).items
-        if count := sum(
-            is_in_month(payment.day, payment.created_at, month) for payment in unmatched_payments
-        ):
+        count = sum(is_in_month(payment.day, payment.created_at, month) for payment in unmatched_payments)
+        if count:
             unmatched_note = visitor.text["invoices"]["open_questions"].format(count=count)
             # `name` selects the dialog's text, and `who` fills its placeholder. No attendees are affected.
             return ask_confirmation(
                 visitor, event=None, fields=fields, name="books_with_questions", people=0, who=unmatched_note
             )
         # The field `sure` lists the confirmations that the member has already given.
-        if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
-            "sure", ""
-        ):
+        accepts_missing_statement = "books_without_statement" in fields.get("sure", "")
+        is_past_month = month < f"{present_month(visitor):%Y-%m}"
+        if is_past_month and not accepts_missing_statement:
             account = await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
             if account and not (account.test or account.reads_balance):
                 return ask_confirmation(
@@ -118,10 +117,14 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
 
 def _tax_groups(job: JobOut) -> list[tuple[str, list[TaxSum]]]:
     """Return the VAT totals of invoiced sales, of uninvoiced sales and, if both exist, of all sales."""
-    groups = [
-        (name, sums) for name, sums in (("invoiced", job.taxes), ("uninvoiced", job.taxes_uninvoiced)) if sums
-    ]
-    return [*groups, ("together", job.taxes_together)] if len(groups) > 1 and job.taxes_together else groups
+    groups = []
+    if job.taxes:
+        groups.append(("invoiced", job.taxes))
+    if job.taxes_uninvoiced:
+        groups.append(("uninvoiced", job.taxes_uninvoiced))
+    if len(groups) > 1 and job.taxes_together:
+        groups.append(("together", job.taxes_together))
+    return groups
 
 
 async def _names(visitor: Visitor, invoices: list[OpenInvoice]) -> dict[str, str | None]:

@@ -126,7 +126,12 @@ async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
         return ["receipts", "exempt"]
     vat_free_ticket = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
     # Some tickets have VAT: show "receipts" only if it is checked, and "exempt" only if others have no VAT.
-    return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(vat_free_ticket)
+    field_names = []
+    if values.get("receipts"):
+        field_names.append("receipts")
+    if vat_free_ticket:
+        field_names.append("exempt")
+    return field_names
 
 
 async def _form(
@@ -229,13 +234,13 @@ async def _vat_faults(visitor: Visitor, body: dict[str, Any], saved: InvoiceDeta
     words = visitor.text["invoices"]
     # Only switching to receipts is refused. If they are already in use, `_warnings` reports the VAT.
     if body["receipts"]:
-        ticket_label = (
-            "" if saved and saved.receipts else await _find_ticket_type(visitor, _has_vat, "draft", "open")
-        )
+        if saved and saved.receipts:
+            return {}
+        ticket_label = await _find_ticket_type(visitor, _has_vat, "draft", "open")
         return {"receipts": words["vat_entered"].format(ticket=ticket_label)} if ticket_label else {}
-    ticket_label = (
-        "" if body["exempt"] else await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
-    )
+    if body["exempt"]:
+        return {}
+    ticket_label = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
     return {"exempt": words["exempt_needed"].format(ticket=ticket_label)} if ticket_label else {}
 
 

@@ -181,10 +181,9 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         for event in await _events_with_online_payment(visitor, "open")
         if event.payment and not event.payment.transfer and not event.payment.at_door
     ]
-    # The variant with the suffix "_selling" warns about these events.
-    confirmation_name = (
-        "end_practice" if account.provider == "practice" else "remove_account"
-    ) + "_selling" * bool(online_only_events)
+    confirmation_name = "end_practice" if account.provider == "practice" else "remove_account"
+    if online_only_events:
+        confirmation_name += "_selling"  # the variant that warns about these events
     words = visitor.text["payment_account"]
     # `test_mode_orders` is the number of orders made in test mode.
     test_orders_note = words["practised" if account.test_mode_orders else "practised_zero"].format(

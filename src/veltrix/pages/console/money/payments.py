@@ -102,7 +102,8 @@ async def _confirm_manual_refund(visitor: Visitor, fields: Fields) -> HttpRespon
         if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
             recipient_count = len({refund.registration for refund in owed})
             # After a ticket transfer, the original payer (`owed_to`) is notified too.
-            recipient_count += any(refund.owed_to and refund.owed_to.email for refund in owed)
+            if any(refund.owed_to and refund.owed_to.email for refund in owed):
+                recipient_count += 1
             money = visitor.fmt.money(sum(refund.amount_minor for refund in owed), payment.currency)
             return ask_confirmation(
                 visitor, await read_event(visitor), fields, "returned_otherwise", recipient_count, money=money
@@ -211,7 +212,12 @@ def _balance(visitor: Visitor, payment: PaymentRow) -> Badge | None:
     """Describe the balance of the payment's registration. A negative `due_minor` is owed to the buyer."""
     if not payment.due_minor:
         return None
-    state = "missing" if payment.due_minor > 0 else "undecided" if payment.undecided else "to_return"
+    if payment.due_minor > 0:
+        state = "missing"
+    elif payment.undecided:
+        state = "undecided"
+    else:
+        state = "to_return"
     amount = visitor.fmt.money(abs(payment.due_minor), payment.currency)
     return Badge(visitor.text["payments"]["states"][state].format(amount=amount))
 

@@ -145,11 +145,10 @@ def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, na
     words = visitor.text["payments"]
     failed = failed_refunds(payment)
     # The amount at stake is what the bank took back or may take back, or else the failed refunds.
-    amount_minor = (
-        payment.withdrawn_minor or payment.amount_minor
-        if payment.is_contested
-        else sum(refund.amount_minor for refund in failed)
-    )
+    if payment.is_contested:
+        amount_minor = payment.withdrawn_minor or payment.amount_minor
+    else:
+        amount_minor = sum(refund.amount_minor for refund in failed)
     sentences = [describe_dispute(visitor, event.time_zone, payment)] if payment.dispute_status else []
     for refund in failed:
         amount = visitor.fmt.money(refund.amount_minor, payment.currency)

@@ -78,14 +78,9 @@ async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int
     if payment is None:
         return await _page(visitor, Problem("unknown_payment"))
     words = visitor.text["unaccounted"]
-    paid, due, refund = (
-        visitor.fmt.money(minor, payment.currency)
-        for minor in (
-            payment.amount_minor,
-            payment.amount_minor - excess_minor,
-            excess_minor or payment.amount_minor,
-        )
-    )
+    paid = visitor.fmt.money(payment.amount_minor, payment.currency)
+    due = visitor.fmt.money(payment.amount_minor - excess_minor, payment.currency)
+    refund = visitor.fmt.money(excess_minor or payment.amount_minor, payment.currency)
     note = f"{words['excess'].format(paid=paid, due=due)} {words['assign_text']}" if excess_minor else ""
     payer = payment.name or payment.email or words["unnamed"]
     confirmed_fields = fields | {"sure": str(excess_minor)}
@@ -112,14 +107,8 @@ async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Pro
     search_text = query.get("find", payment.email or payment.name or "").strip()
     ids = [event.id for event in events]
     same_title_ids = [event.id for event in events if payment.title in event.title.values.values()]
-    event = next(
-        (
-            event_id
-            for event_id in (query.get("event"), payment.event, *same_title_ids, *ids)
-            if event_id in ids
-        ),
-        "",
-    )
+    preferred_ids = (query.get("event"), payment.event, *same_title_ids, *ids)
+    event = next((event_id for event_id in preferred_ids if event_id in ids), "")
     matches = []
     if event and search_text:
         path = f"/v1/events/{event}/registrations"

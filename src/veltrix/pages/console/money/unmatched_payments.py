@@ -88,11 +88,11 @@ async def _assign_dialog(
     visitor: Visitor, question: PaymentQuestion, params: Fields, problem: Problem | None
 ) -> HttpResponse:
     event = await event_in_path(visitor)
-    events = (
-        [event]
-        if event
-        else await paid_events(visitor, params.get("event"), question.event.id if question.event else None)
-    )
+    if event:
+        events = [event]
+    else:
+        suggested_event_id = question.event.id if question.event else None
+        events = await paid_events(visitor, params.get("event"), suggested_event_id)
     ids = [other.id for other in events]
     preferred_ids = (params.get("event"), question.event and question.event.id, *ids)
     search_event_id = next((event_id for event_id in preferred_ids if event_id and event_id in ids), "")
@@ -137,9 +137,8 @@ async def _candidates(
     for query in ({"q": search_text}, {"registrations": ",".join(entered_ids)}):
         if event and any(query.values()):
             path = f"/v1/events/{event}/registrations"
-            for match in (
-                await visitor.api.read(RegistrationPage, path, **query, limit=_MATCHES_SHOWN)
-            ).items:
+            matches = await visitor.api.read(RegistrationPage, path, **query, limit=_MATCHES_SHOWN)
+            for match in matches.items:
                 if match.id not in candidates:
                     name = match.contact.name if match.contact else None
                     candidates[match.id] = await _candidate(visitor, match, name, "")

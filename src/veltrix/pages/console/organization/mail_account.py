@@ -59,9 +59,9 @@ class MailAccountPages(PageGroup):
         try:
             if action != "test":
                 account = await visitor.api.call(MailAccountOut, "PUT", _ACCOUNT, _body(fields, account))
-            recipient = self.console.sign_ins.profile(visitor.member).email or (
-                account.sender if account else ""
-            )
+            recipient = self.console.sign_ins.profile(visitor.member).email
+            if not recipient and account:
+                recipient = account.sender
             await visitor.api.post(f"{_ACCOUNT}/tests", {"to": recipient})
         except Problem as problem:
             return _form(visitor, account, {} if action == "test" else fields, problem)
@@ -110,11 +110,11 @@ def _form(
             fields[name] = str(value)
     if fields and fields["username"] == fields["sender"]:
         fields["username"] = ""
-    faults = visitor.faults(problem)
-    faults = {
-        "sender" if pointer == "/to" else pointer.strip("/").replace("/", "."): text
-        for pointer, text in faults.items()
-    }
+    faults = {}
+    for pointer, text in visitor.faults(problem).items():
+        # The test mail's recipient has no input, so its errors are shown at the sender.
+        field_name = "sender" if pointer == "/to" else pointer.strip("/").replace("/", ".")
+        faults[field_name] = text
     return visitor.page(
         "mail_account.html",
         problem,

@@ -90,17 +90,8 @@ class AddPersonPages(PageGroup):
             if _has_price(event, {type_key, *addons, *slot_addons}):
                 arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
                 body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
-                # The price that the organizer typed overrides the price that the form showed.
-                if arrangement == _PAID and fields.get("price", "").strip():
-                    currency = event.ticket_types[0].price.currency
-                    ticket_body["price_minor"] = price_of(fields | {"currency": currency}, "price")[
-                        "amount_minor"
-                    ]
-                elif (
-                    arrangement == _PAID
-                    and (shown_minor := whole_number(fields.get("shown_minor", ""))) is not None
-                ):
-                    ticket_body["price_minor"] = shown_minor
+                if arrangement == _PAID:
+                    ticket_body |= _paid_price_request(event, fields)
             elif event.holds:  # confirm the free ticket instead of only reserving it
                 body["arrangement"] = Arrangement.FREE
         with on_problem(self._form, visitor, fields):
@@ -174,6 +165,16 @@ def _field_of(pointer: str) -> str:
     if pointer == "/spot":
         return "spot"
     return "price" if pointer.endswith("/price_minor") else pointer.removeprefix("/contact/")
+
+
+def _paid_price_request(event: EventOut, fields: Fields) -> dict[str, object]:
+    """Return the request field for the price that the organizer typed, or else that the form showed."""
+    if fields.get("price", "").strip():
+        currency = event.ticket_types[0].price.currency
+        typed_price = price_of(fields | {"currency": currency}, "price")
+        return {"price_minor": typed_price["amount_minor"]}
+    shown_minor = whole_number(fields.get("shown_minor", ""))
+    return {} if shown_minor is None else {"price_minor": shown_minor}
 
 
 def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:

@@ -59,11 +59,9 @@ def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str)
         parse_amount(part, currency, visitor.language) for part in parts if _PLAIN_AMOUNT.fullmatch(part)
     ]
     amounts_minor = [minor for minor in parse_results if isinstance(minor, int)]
-    return (
-        visitor.fmt.money(sum(amounts_minor), currency, column=True)
-        if len(amounts_minor) == len(parts)
-        else imported_text
-    )
+    if len(amounts_minor) != len(parts):
+        return imported_text
+    return visitor.fmt.money(sum(amounts_minor), currency, column=True)
 
 
 def _format_metadata(
@@ -103,7 +101,9 @@ def answers_of(
         )
     question_labels = {question.key: text_of(question.label, visitor) for question in event.form.questions}
     # Only the detailed `RegistrationView` says which answers are missing.
-    for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
+    if not isinstance(order, RegistrationView):
+        return answers
+    for missing in order.missing_answers or ():
         label = question_labels.get(missing.question, missing.question)
         answers[missing.ticket_number or 0].append((label, visitor.text["person"]["answer_missing"]))
     return answers
@@ -130,14 +130,15 @@ def _format_answers(
         # An answer may refer to a question or a choice that the organizer has since removed.
         choices = question.former_choices | question.choices if question else {}
         # Each value is shown as yes or no, a choice's label, an uploaded file's name, or the text as typed.
-        texts = [
-            words[str(value).lower()]
-            if isinstance(value, bool)
-            else text_of(choices[str(value)], visitor)
-            if value in choices
-            else file_name(value) or str(value)
-            for value in (answer if isinstance(answer, list) else [answer])
-        ]
+        values = answer if isinstance(answer, list) else [answer]
+        texts = []
+        for value in values:
+            if isinstance(value, bool):
+                texts.append(words["true" if value else "false"])
+            elif value in choices:
+                texts.append(text_of(choices[str(value)], visitor))
+            else:
+                texts.append(file_name(value) or str(value))
         consent = consents.get(f"{key}.{position}" if position else key)
         if question and question.kind is QuestionKind.PERMISSION and consent:
             changed_at = consent.withdrawn_at or consent.time
@@ -175,9 +176,8 @@ async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tupl
     notes = [texts[name].format(count=count) for name, count in counts.items() if count]
     if event.draw and event.status in ("open", "closed"):
         notes.append(texts["erase_entries"])
-    return ", ".join(
-        visitor.fmt.money(minor, currency) for currency, minor in minor_by_currency.items()
-    ), " ".join(notes)
+    amounts = [visitor.fmt.money(minor, currency) for currency, minor in minor_by_currency.items()]
+    return ", ".join(amounts), " ".join(notes)
 
 
 def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:

@@ -179,13 +179,19 @@ def build_edit_patch(sections: Sequence[FormSection], fields: Fields) -> dict[st
     }:
         patch["contact"] = contact_changes
     # Unchanged tickets are listed too, so that the positions in error messages match `section.pointer`.
-    # Clearing a name removes the ticket's attendee.
     patch["seats"] = [
-        {"number": section.ticket.number, "answers": changes.get("answers", {})}
-        | ({"attendee": {"name": changes["name"]} if changes["name"] else None} if "name" in changes else {})
+        _ticket_patch(section.ticket, changes)
         for section, changes in zip(sections[1:], ticket_changes, strict=True)
         if section.ticket is not None
     ]
+    return patch
+
+
+def _ticket_patch(ticket: TicketOut, changes: dict[str, Any]) -> dict[str, Any]:
+    patch = {"number": ticket.number, "answers": changes.get("answers", {})}
+    if "name" in changes:
+        # Clearing the name removes the ticket's attendee.
+        patch["attendee"] = {"name": changes["name"]} if changes["name"] else None
     return patch
 
 
@@ -212,4 +218,8 @@ def _answer(question: QuestionOut, field: str, fields: Fields) -> Any:
     if question.kind == "multiple":
         return [choice for choice in question.choices if fields.get(f"{field}.{choice}")] or None
     text = fields.get(field, "")
-    return text == "true" if question.kind in YES_OR_NO and text else text or None
+    if not text:
+        return None
+    if question.kind in YES_OR_NO:
+        return text == "true"
+    return text

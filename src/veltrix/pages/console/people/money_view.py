@@ -140,7 +140,12 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
     issue_action = None
     # No document is issued for an erased contact, a free order, or an order in test mode.
     if order.view.contact and invoices.total_minor and not order.registration.test_mode:
-        label = "write" if current is None else "add_address" if current.lacks_address else "again"
+        if current is None:
+            label = "write"
+        elif current.lacks_address:
+            label = "add_address"
+        else:
+            label = "again"
         issue_action = Action(words[label], f"{order.path}/invoices", icon="document")
     return DocumentsView(words, rows, current, issue_action)
 

@@ -52,19 +52,17 @@ async def reversal_amounts(
     undone for this order alone.
     """
     reversible_ids = [entry.id for entry in balance.money or () if entry.reversible and entry.id]
-    # The other orders are fetched only if there is something to reverse.
-    paths = {f"/v1/registrations/{date.registration}" for date in booking.dates if reversible_ids}
+    if not reversible_ids:
+        return {}
+    paths = {f"/v1/registrations/{date.registration}" for date in booking.dates}
     views = [await visitor.api.read(RegistrationView, path) for path in sorted(paths - {api_path(visitor)})]
     other_balances = [view.registration.payment for view in views if view.registration.payment]
-    return {
-        payment_id: _share_minor(balance, payment_id)
-        + sum(
-            _share_minor(other, payment_id)
-            for other in other_balances
-            if not _is_newest_cash(balance, payment_id)
-        )
-        for payment_id in reversible_ids
-    }
+    amounts = {}
+    for payment_id in reversible_ids:
+        amounts[payment_id] = _share_minor(balance, payment_id)
+        if not _is_newest_cash(balance, payment_id):
+            amounts[payment_id] += sum(_share_minor(other, payment_id) for other in other_balances)
+    return amounts
 
 
 async def reverse_payment(visitor: Visitor, order: Order, fields: Fields) -> None:
@@ -94,4 +92,7 @@ def _share_minor(balance: BalanceOut, payment_id: str) -> int:
 
 def _is_newest_cash(balance: BalanceOut, payment_id: str) -> bool:
     """Return whether the payment was cash at the door, and is the last entry of the order's money history."""
-    return any(entry.source == "at_door" and entry.id == payment_id for entry in (balance.money or [])[-1:])
+    if not balance.money:
+        return False
+    newest = balance.money[-1]
+    return newest.source == "at_door" and newest.id == payment_id

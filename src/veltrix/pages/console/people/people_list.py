@@ -8,7 +8,7 @@ common selections with their counts, such as "Waitlist 12".
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from veltrix.features.bulk.actions import TASK_ACTIONS
@@ -159,17 +159,27 @@ def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
     }
 
 
-def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int, Fields]]:
-    """Return the label, count and filter of the most sold tickets and donations, if there are several."""
+class _Shortcut(NamedTuple):
+    """A link to a common selection, with the number of its tickets or orders."""
+
+    label: str
+    total: int
+    filters: Fields
+
+
+def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[_Shortcut]:
+    """Return the shortcuts to the most sold tickets and donations, if there are several."""
     shortcuts = []
     for keys, title in ticket_type_filters(visitor, event).items():
         sold = sum(row.taken for row in totals.tickets if row.ticket_type in keys.split(","))
-        shortcuts.append((title, sold, {"status": "confirmed,held", "category": keys}))
-    shortcuts.sort(key=lambda shortcut: -shortcut[1])
+        shortcuts.append(_Shortcut(title, sold, {"status": "confirmed,held", "category": keys}))
+    if len(shortcuts) <= 1:
+        return []
+    shortcuts.sort(key=lambda shortcut: -shortcut.total)
     donation_keys = {ticket_type.key for ticket_type in event.ticket_types if ticket_type.is_donation}
-    donations = [shortcut for shortcut in shortcuts if shortcut[2]["category"] in donation_keys]
+    donations = [shortcut for shortcut in shortcuts if shortcut.filters["category"] in donation_keys]
     tickets = [shortcut for shortcut in shortcuts if shortcut not in donations]
-    return tickets[:_TICKETS_SHOWN] + donations[:_TICKETS_SHOWN] if len(shortcuts) > 1 else []
+    return tickets[:_TICKETS_SHOWN] + donations[:_TICKETS_SHOWN]
 
 
 def shortcuts_of(
@@ -189,21 +199,18 @@ def shortcuts_of(
     ended_statuses = (*_ENDED_STATUSES, "declined") if uses_guest_list else _ENDED_STATUSES
     waitlisted_count = sum(total.waiting for total in admission_totals)
     draw_ticket_count = count_draw_tickets(event, totals)
-    # A shortcut is (label, count, filters). The default selection includes people on the waitlist or in a
-    # draw. If there are any, "going" selects only confirmed and reserved ("held") orders.
-    attending_shortcut = (
-        words["going"],
-        sum(total.taken for total in admission_totals),
-        {"status": "confirmed,held"} if waitlisted_count or draw_ticket_count else default_selection(event),
-    )
-    shortcuts: list[tuple[str, int, Fields]] = [
-        attending_shortcut
-        if uses_guest_list
-        else (
-            words["everybody"],
-            attending_shortcut[1] + waitlisted_count + draw_ticket_count,
-            default_selection(event),
-        ),
+    seated_count = sum(total.taken for total in admission_totals)
+    # The default selection includes people on the waitlist or in a draw. If there are any, "going" selects
+    # only confirmed and reserved ("held") orders.
+    if not uses_guest_list:
+        everybody_count = seated_count + waitlisted_count + draw_ticket_count
+        first_shortcut = _Shortcut(words["everybody"], everybody_count, default_selection(event))
+    elif waitlisted_count or draw_ticket_count:
+        first_shortcut = _Shortcut(words["going"], seated_count, {"status": "confirmed,held"})
+    else:
+        first_shortcut = _Shortcut(words["going"], seated_count, default_selection(event))
+    shortcuts: list[tuple[str, int, Fields]] = [  # with the fields of `_Shortcut`
+        first_shortcut,
         (words["due"], orders_by_payment_state.get("due", 0), {"payment": "due"}),
         (words["refund"], orders_by_payment_state.get("refund_owed", 0), {"payment": "refund_owed"}),
         (words["waitlist"], waitlisted_count, {"status": "waitlisted"}),

@@ -211,10 +211,10 @@ async def _confirmation(
         note = visitor.text["asks"]["disputed_text"]
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
-    if confirmation_name == "cancel_ticket" and (
-        companions := sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
-    ):
-        note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
+    if confirmation_name == "cancel_ticket":
+        companions = sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
+        if companions:
+            note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
     if action == "move":  # change a ticket's type
         note = await _describe_price_change(visitor, order, fields, queries)
     if action == "cancel" and await _is_removal_published(order, queries):
@@ -323,7 +323,8 @@ async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> Non
     base = api_path(visitor)
     key = fields.get("key", "")
     if request := _post_request_for(visitor, order, fields):
-        await visitor.api.post(f"{base}/{request[0]}", request[1], key=key)
+        path, post_body = request
+        await visitor.api.post(f"{base}/{path}", post_body, key=key)
     elif action == "take_back":
         await reverse_payment(visitor, order, fields)
     elif action == "remind":
@@ -333,9 +334,8 @@ async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> Non
         await visitor.api.post(f"/v1/events/{order.event.id}/erasures", subject, key=key)
     elif action == "edit":
         sections = editable_sections(order.event, order.view)
-        if body := build_edit_patch(
-            sections, merge_edits(_edit_fields_for_merge(sections, fields), current_field_values(sections))
-        ):
+        merged = merge_edits(_edit_fields_for_merge(sections, fields), current_field_values(sections))
+        if body := build_edit_patch(sections, merged):
             await visitor.api.patch(base, body, key=key)
     elif action == "address":
         # If the ticket has changed hands, `order` can name a previous holder whose address to correct.
@@ -387,9 +387,9 @@ def _post_request_for(
         "seats": ticket_choice,  # add a ticket
         "transfer": for_ticket
         | {"contact": {"name": fields.get("name", ""), "email": fields.get("email", "")}},
-        # Changing a ticket's type and adding an add-on both need a ticket number.
-        **dict.fromkeys(("move", "addons") if for_ticket else (), for_ticket | ticket_choice),
     }
+    if for_ticket:  # changing a ticket's type and adding an add-on both need a ticket number
+        bodies["move"] = bodies["addons"] = for_ticket | ticket_choice
     return (action, bodies[action]) if action in bodies else _PLAIN_REQUESTS.get(action)
 
 
@@ -440,6 +440,7 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
 def _edit_fields_for_merge(sections: Sequence[FormSection], fields: Fields) -> Fields:
     """Prepare the edit form for merging. `seen_person` holds the hashes of the values it displayed."""
     submitted = {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
-    return with_unticked_choices(sections, submitted) | (
-        {SEEN: fields["seen_person"]} if "seen_person" in fields else {}
-    )
+    prepared = with_unticked_choices(sections, submitted)
+    if "seen_person" in fields:
+        prepared[SEEN] = fields["seen_person"]
+    return prepared

@@ -117,17 +117,13 @@ class PersonRows:
         # The filter has the form "diet:vegan". An answer for the whole order applies to all its people.
         question, _, answer = filters.get("answer", "").partition(":")
         skips_answer_check = not question or question in (order.answers or {})
-        return (
-            all(any(ticket.ticket_type in keys for ticket in tickets) for keys in wanted_types)
-            and filters.get("checked_in", checked_in) == checked_in
-            and (
-                skips_answer_check
-                or any(
-                    has_answer(ticket.answers or {}, question, answer)
-                    for ticket in tickets
-                    if not ticket.addon_to
-                )
-            )
+        for type_keys in wanted_types:
+            if not any(ticket.ticket_type in type_keys for ticket in tickets):
+                return False
+        if filters.get("checked_in", checked_in) != checked_in:
+            return False
+        return skips_answer_check or any(
+            has_answer(ticket.answers or {}, question, answer) for ticket in tickets if not ticket.addon_to
         )
 
     def _describe_tickets(self, holder_tickets: Sequence[TicketOut]) -> str:
@@ -189,9 +185,9 @@ def status_of(event: EventOut, order: RegistrationOut) -> str:
 
 def status_badge(visitor: Visitor, status: str) -> Badge:
     label = visitor.text["standing"][status]
-    return Badge(
-        label, "good" if status == "confirmed" else "warn" if status in ("held", "applied") else "plain"
-    )
+    if status == "confirmed":
+        return Badge(label, "good")
+    return Badge(label, "warn" if status in ("held", "applied") else "plain")
 
 
 def _money_badge(visitor: Visitor, balance: BalanceOut, words: Mapping[str, str]) -> Badge:
@@ -206,8 +202,12 @@ def _money_badge(visitor: Visitor, balance: BalanceOut, words: Mapping[str, str]
         # The part that the refund terms promise needs no decision.
         undecided_minor = (balance.undecided_minor or 0) - (balance.promised_minor or 0)
         unsent_minor = unsent_refund_minor(balance)
-        label_key = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
-        amount_minor = undecided_minor or unsent_minor or -amount_minor
+        if undecided_minor:
+            label_key, amount_minor = "undecided", undecided_minor
+        elif unsent_minor:
+            label_key, amount_minor = "give_back", unsent_minor
+        else:
+            label_key, amount_minor = "sending", -amount_minor
     label = words[label_key].format(amount=visitor.fmt.money(amount_minor, balance.currency))
     return Badge(label, "plain" if label_key == "sending" else "warn")
 

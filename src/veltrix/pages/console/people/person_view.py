@@ -148,11 +148,11 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
     elif may_write and order.view.contact:
         yield Action(words["address"], order.dialog("address"), icon="edit")
     # The addresses of people who have transferred their tickets can be corrected too.
-    for former_holder in (order.view.former_holders or ()) if may_write else ():
-        hint = words["former_holder"].format(name=former_holder.name)
-        yield Action(
-            words["address"], order.dialog("address", order=former_holder.order), icon="edit", hint=hint
-        )
+    if may_write:
+        for former_holder in order.view.former_holders or ():
+            hint = words["former_holder"].format(name=former_holder.name)
+            href = order.dialog("address", order=former_holder.order)
+            yield Action(words["address"], href, icon="edit", hint=hint)
     has_personal_data = order.view.contact is not None
     if has_personal_data and status_of(order.event, registration) == "confirmed":
         href = f"/console/events/{order.event.id}/print?registrations={registration.id}"
@@ -219,9 +219,8 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: TicketOut) -> Iterator[
     }
     # Offer a change if the ticket has a time slot, or another type is interchangeable with its own. Members
     # of a group ticket (`part_of`) cannot be changed or cancelled individually.
-    if not ticket.part_of and (
-        ticket.slot or list(kind_by_type.values()).count(kind_by_type[ticket.ticket_type]) > 1
-    ):
+    kinds = list(kind_by_type.values())
+    if not ticket.part_of and (ticket.slot or kinds.count(kind_by_type[ticket.ticket_type]) > 1):
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
     if ticket.seat:
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")

@@ -27,19 +27,17 @@ class TicketDiscontinuationPages(PageGroup):
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a preview job that cancels or converts the tickets, and redirect to it."""
         event = await read_event(visitor)
-        message_by_language = {
-            language: {name: fields.get(f"{name}.{language}", "") for name in ("subject", "text")}
-            for language in languages_of(visitor, event)
-            if fields.get("with_message", "1")
-        }
+        message_by_language = {}
+        if fields.get("with_message", "1"):
+            for language in languages_of(visitor, event):
+                message = {name: fields.get(f"{name}.{language}", "") for name in ("subject", "text")}
+                if any(message.values()):
+                    message_by_language[language] = message
         body = {
             "action": "move_tickets" if fields.get("to") else "cancel_tickets",
             "category": visitor.request.params["category"],
             "to": fields.get("to", ""),
-            "message": {
-                language: text for language, text in message_by_language.items() if any(text.values())
-            }
-            or None,
+            "message": message_by_language or None,
         }
         with on_problem(self._page, visitor, fields):
             path = f"/v1/events/{event.id}/actions"

@@ -196,11 +196,9 @@ def _deadline(visitor: Visitor, hours: int) -> str:
 
 def _admission_types(whole_series: WholeSeries) -> list[TicketTypeOut]:
     """Return the ticket types that admit people, unlike add-ons and donations."""
-    return (
-        [ticket_type for ticket_type in whole_series.model.ticket_types if ticket_type.is_for_people]
-        if whole_series.model
-        else []
-    )
+    if not whole_series.model:
+        return []
+    return [ticket_type for ticket_type in whole_series.model.ticket_types if ticket_type.is_for_people]
 
 
 def _title(visitor: Visitor, ticket_type: TicketTypeOut) -> str:
@@ -212,11 +210,9 @@ def _pass_offers(visitor: Visitor, whole_series: WholeSeries, pass_sale: PassSal
     for offer in pass_sale.offers:
         price = visitor.fmt.price(offer.price.amount_minor, offer.price.currency)
         text = visitor.text["series"]["pass_offer"].format(count=offer.visits, price=price)
-        yield (
-            f"{text} ({titles[offer.visit_ticket_type]})"
-            if len(titles) > 1 and offer.visit_ticket_type in titles
-            else text
-        )
+        if len(titles) > 1 and offer.visit_ticket_type in titles:
+            text += f" ({titles[offer.visit_ticket_type]})"
+        yield text
 
 
 def _fields_of(series: SeriesOut) -> Fields:

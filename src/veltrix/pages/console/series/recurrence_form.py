@@ -148,7 +148,9 @@ def fields_of(recurrence: Recurrence, zone: str) -> Fields:
     elif "UNTIL" in rule_parts:
         until = local_until(rule_parts["UNTIL"], zone)
         # If the rule ends before that day's start time, the previous day is the last one.
-        last_day = until.date() - timedelta(days=until.time() < starts.time())
+        last_day = until.date()
+        if until.time() < starts.time():
+            last_day -= timedelta(days=1)
         fields |= {"end": "until", "until": last_day.isoformat()}
     if not rule_parts:
         return fields | {f"day.{WEEKDAY_CODES[starts.weekday()]}": "1"}
@@ -187,9 +189,8 @@ def rule_of(fields: Fields, stored: Recurrence, zone: str) -> str:
         if rule_parts["FREQ"] == "DAILY" and "BYDAY" in rule_parts:  # the form shows it as weekly
             rule_parts["FREQ"] = "WEEKLY"
     if "end" in fields and _end_of(fields) != _end_of(stored_fields):
-        rule_parts = {name: value for name, value in rule_parts.items() if name not in END_PARTS} | _end_of(
-            fields
-        )
+        rule_parts = {name: value for name, value in rule_parts.items() if name not in END_PARTS}
+        rule_parts |= _end_of(fields)
     return join_rule(rule_parts)
 
 

@@ -151,18 +151,17 @@ class SeriesTabs(PageGroup):
         )
         computes_totals = first_page.next_cursor is None or "money" in visitor.query
         pass_sale = await api.read(PassSaleOut, f"{whole_series.api_path}/cards")
-        pass_summary = (
-            await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary") if pass_sale.event else None
-        )
-        occurrence_sums = (
-            (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items if computes_totals else None
-        )
-        pass_sums = pass_summary.payments if pass_summary else None
+        pass_sums = None
+        if pass_sale.event:
+            pass_sums = (await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary")).payments
+        sums = None
+        if computes_totals:
+            sums = (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items
+            if pass_sums:
+                sums = _with_passes(sums, pass_sums)
         return visitor.page(
             "series_money.html",
-            sums=_with_passes(occurrence_sums, pass_sums)
-            if occurrence_sums is not None and pass_sums
-            else occurrence_sums,
+            sums=sums,
             sale=pass_sale,
             pass_sums=pass_sums,
             rows=[
@@ -200,11 +199,9 @@ async def _dates(
 
 
 def _next_page_url(cursor: str | None, is_past: bool, **query: str) -> str:
-    return (
-        f"?{urlencode(query | {'when': 'past' if is_past else 'upcoming', 'cursor': cursor})}"
-        if cursor
-        else ""
-    )
+    if not cursor:
+        return ""
+    return "?" + urlencode(query | {"when": "past" if is_past else "upcoming", "cursor": cursor})
 
 
 def _filters(visitor: Visitor, whole_series: WholeSeries, is_past: bool) -> list[Link]:

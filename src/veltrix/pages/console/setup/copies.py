@@ -70,9 +70,8 @@ class CopyPages(PageGroup):
         # If the member did not edit the suggested end, the copy lasts as long as the original.
         if fields.get("ends") == _suggested_times(event, visitor.fmt.now_ms)["ends"]:
             with suppress(ValueError, OverflowError):
-                ends = datetime.fromisoformat(fields.get("begins", "")) + time_between(
-                    event.starts_at, event.ends_at
-                )
+                begins = datetime.fromisoformat(fields.get("begins", ""))
+                ends = begins + time_between(event.starts_at, event.ends_at)
                 fields["ends"] = f"{ends:%Y-%m-%dT%H:%M}"
         if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._page(visitor, event, fields, invalid_body(), faults)
@@ -94,9 +93,9 @@ class CopyPages(PageGroup):
             faults = {field_by_api_name.get(name, "begins"): text for name, text in errors.items()}
             return await self._page(visitor, event, fields, problem, faults)
         branding = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
-        if overrides := {
-            name: text for name in BrandingIn.__struct_fields__ if (text := getattr(branding, name))
-        }:
+        branding_values = {name: getattr(branding, name) for name in BrandingIn.__struct_fields__}
+        overrides = {name: value for name, value in branding_values.items() if value}
+        if overrides:
             await visitor.api.put(f"/v1/events/{copy_id}/branding", overrides)
         await self._presentations.copy(event.organizer, event.id, copy_id, event.series or "")
         await self._copier.copy(

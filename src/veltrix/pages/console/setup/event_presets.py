@@ -109,13 +109,17 @@ def _build_ticket_types(
     regular_minor, currency = price["amount_minor"], price["currency"]
     is_free = not isinstance(regular_minor, int) or not regular_minor
     ticket_types: list[dict[str, Any]] = []
-    for preset in (PresetTicketType("ticket"),) if is_free else event_preset.tickets:
+    presets = (PresetTicketType("ticket"),) if is_free else event_preset.tickets
+    for preset in presets:
         price_minor = (
             regular_minor if is_free else _scale_price(regular_minor, preset.price_percent, currency)
         )
-        ticket_type: dict[str, Any] = {"key": preset.key, "pools": ["all"]}
-        ticket_type |= {"title": standard_text(languages, "event_tickets", preset.key)}
-        ticket_type |= {"price": {"amount_minor": price_minor, "currency": currency}}
+        ticket_type: dict[str, Any] = {
+            "key": preset.key,
+            "pools": ["all"],
+            "title": standard_text(languages, "event_tickets", preset.key),
+            "price": {"amount_minor": price_minor, "currency": currency},
+        }
         if preset.key == "early":
             if early_until is None:
                 continue
@@ -128,9 +132,12 @@ def _build_ticket_types(
 
 def _scale_price(price_minor: int, percent: int, currency: str) -> int:
     """Return `percent` of a price, rounding a reduced price down to whole units unless that gives 0."""
+    if percent == _FULL_PERCENT:
+        return price_minor
     scaled_minor = price_minor * percent // 100
     unit = 10 ** MINOR_DIGITS.get(currency, 2)
-    return price_minor if percent == _FULL_PERCENT else scaled_minor // unit * unit or scaled_minor
+    rounded_minor = scaled_minor // unit * unit
+    return rounded_minor or scaled_minor
 
 
 def _build_question(question: Question, languages: Sequence[str]) -> dict[str, Any]:

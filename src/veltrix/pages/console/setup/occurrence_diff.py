@@ -57,9 +57,8 @@ def describe_patch(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[st
     # Only fields that have a translated label can be shown.
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), patched.get(name)
-        if (old_text := formatter.format_value(name, old, new)) != (
-            new_text := formatter.format_value(name, new, old)
-        ):
+        old_text, new_text = formatter.format_value(name, old, new), formatter.format_value(name, new, old)
+        if old_text != new_text:
             changes.append(FieldChange(name, old_text, new_text))
     return changes
 
@@ -81,8 +80,11 @@ class _ValueFormatter:
         """
         # The cancellation deadline and the reminders are given in hours before the start.
         if name in ("returning_until", "reminders"):
-            default = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
-            hours = default if value is None else value if isinstance(value, list) else [value]
+            hours: Iterable[int]
+            if value is None:
+                hours = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
+            else:
+                hours = value if isinstance(value, list) else [value]
             return ", ".join(map(self._format_lead_time, hours)) or _EMPTY_VALUE
         if isinstance(value, bool):
             return self.words["yes" if value else "no"]

@@ -43,11 +43,14 @@ class PresentationTextPages(PageGroup):
 
 
 class _TextForm:
+    """The dialog's form for the presentation text `name`: its current values, and how edits are applied."""
+
     def __init__(self, edited: EditedPresentation, name: str) -> None:
         self.edited = edited
         self._name = name
-        listed = ticket_types(edited.event) if name == "instructions" else []
-        self._types = [each.last for each in listed if not each.last.is_donation]
+        stepped_types = ticket_types(edited.event) if name == "instructions" else []
+        # A ticket type's settings are stored on its last price step.
+        self._types = [stepped.last for stepped in stepped_types if not stepped.last.is_donation]
         self._keys = [ticket_type.key for ticket_type in self._types]
         self._current = {name: original_of(edited.stored[name])} | self._fields_of_types()
 
@@ -75,7 +78,9 @@ class _TextForm:
         """Apply the changed fields to the presentation. Raises `EditConflict`."""
         body, language = self.edited.body, self.edited.event.title.default
         merged = merge_edits(submitted, self._current)
-        for field in (field for field, text in self._current.items() if merged[field] != text):
+        for field, current_text in self._current.items():
+            if merged[field] == current_text:
+                continue
             group, _, name = field.rpartition("/")
             if group == "join":
                 chosen = [key for key in self._keys if merged[f"join/{key}"]]

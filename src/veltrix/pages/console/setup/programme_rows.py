@@ -40,7 +40,9 @@ def parse_programme(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
     """Parse the programme, sorted by time. Return the patch and the field names by JSON pointer."""
     stored = {str(row): item for row, item in enumerate(event["programme"])}
     rows: dict[int, dict[str, Any]] = {}
-    for row in (int(match[1]) for match in map(_TITLE_FIELD.fullmatch, fields) if match):
+    language = event["title"]["default"]
+    row_numbers = [int(match[1]) for match in map(_TITLE_FIELD.fullmatch, fields) if match]
+    for row in row_numbers:
         submitted = {name: fields.get(f"r{row}.{name}", "").strip() for name in _TEXT_FIELDS}
         if not any(submitted.values()):
             continue
@@ -48,24 +50,20 @@ def parse_programme(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
         rows[row] = {
             **stored_item,
             "time": submitted["time"],
-            "title": edited_text(stored_item.get("title"), submitted["title"], event["title"]["default"])
-            or "",
-            "details": edited_text(
-                stored_item.get("details"), submitted["details"], event["title"]["default"]
-            ),
+            "title": edited_text(stored_item.get("title"), submitted["title"], language) or "",
+            "details": edited_text(stored_item.get("details"), submitted["details"], language),
             "day": whole_number(day) or 1,
         }
         if submitted["time"] != stored_item.get("time"):
             rows[row].pop("next_date", None)
-    # By default, a time before `MORNING` is after midnight, and so comes last in its day.
-    sorted_rows = sorted(
-        rows,
-        key=lambda row: (
-            rows[row]["day"],
-            rows[row].get("next_date", rows[row]["time"] < MORNING),
-            rows[row]["time"],
-        ),
-    )
+
+    def chronological_order(row: int) -> tuple[int, bool, str]:
+        item = rows[row]
+        # By default, a time before `MORNING` is after midnight, and so comes last in its day.
+        is_after_midnight = item.get("next_date", item["time"] < MORNING)
+        return item["day"], is_after_midnight, item["time"]
+
+    sorted_rows = sorted(rows, key=chronological_order)
     field_by_pointer = {
         f"/programme/{index}/{name}": f"r{row}.{name}"
         for index, row in enumerate(sorted_rows)

@@ -111,19 +111,17 @@ def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
         field_by_pointer |= {f"{pointer}/{name}": f"q{row}.{name}" for name in _OPTIONS}
         used_keys = {*existing_by_key, *(other["key"] for other in parsed)}
         kind = fields.get(f"q{row}.kind", "text")
-        question = (
-            (existing or {"key": unique_key(slugify(label) or "question", used_keys)})
-            | {
-                "label": edited_text(existing and existing["label"], label, event["title"]["default"]),
-                "kind": kind,
-                "required": bool(fields.get(f"q{row}.required")),
-                "scope": "seat" if fields.get(f"q{row}.each") else "registration",
-                "choices": _parse_choices(fields, f"q{row}.choice", existing, event)
-                if kind in _KINDS_WITH_CHOICES
-                else {},
-            }
-            | _parse_options(fields, f"q{row}.", existing or {}, event)
-        )
+        question = dict(existing or {"key": unique_key(slugify(label) or "question", used_keys)})
+        question |= {
+            "label": edited_text(existing and existing["label"], label, event["title"]["default"]),
+            "kind": kind,
+            "required": bool(fields.get(f"q{row}.required")),
+            "scope": "seat" if fields.get(f"q{row}.each") else "registration",
+            "choices": {},
+        }
+        if kind in _KINDS_WITH_CHOICES:
+            question["choices"] = _parse_choices(fields, f"q{row}.choice", existing, event)
+        question |= _parse_options(fields, f"q{row}.", existing or {}, event)
         parsed.append({name: value for name, value in question.items() if value is not None})
     if parsed == event["form"]["questions"] and [*existing_by_key] == [other["key"] for other in parsed]:
         return {}, field_by_pointer
@@ -144,24 +142,21 @@ def _parse_options(
         if text and name.startswith("ticket.")
         for key in name.removeprefix("ticket.").split(",")
     ]
-    return {
+    kind = row_fields.get("kind")
+    is_file = kind == QuestionKind.FILE
+    condition = {"question": condition_question, "answers": condition_answers.split()}
+    options: dict[str, Any] = {
         "help": edited_text(existing.get("help"), row_fields.get("help", ""), event["title"]["default"]),
         "categories": [*dict.fromkeys(ticket_type_keys)] if row_fields.get("each") else [],
-        "only_if": {"question": condition_question, "answers": condition_answers.split()}
-        if condition_question
-        else None,
+        "only_if": condition if condition_question else None,
         # The document that attendees download to fill in. It is not edited here.
-        "blank_form": existing.get("blank_form") if row_fields.get("kind") == QuestionKind.FILE else None,
-        "allow_later": True
-        if row_fields.get("kind") == QuestionKind.FILE and row_fields.get("allow_later")
-        else None,
-        **{
-            name: _parse_limit(row_fields.get(name, ""), fields.get("lang", "en"))
-            if row_fields.get("kind") == kind
-            else None
-            for name, kind in _KIND_BY_LIMIT.items()
-        },
+        "blank_form": existing.get("blank_form") if is_file else None,
+        "allow_later": True if is_file and row_fields.get("allow_later") else None,
     }
+    language = fields.get("lang", "en")
+    for name, limited_kind in _KIND_BY_LIMIT.items():
+        options[name] = _parse_limit(row_fields.get(name, ""), language) if kind == limited_kind else None
+    return options
 
 
 def _parse_limit(text: str, language: str) -> float | ParseFailure | None:

@@ -78,7 +78,8 @@ async def read_impact(
     resumes = event.postponed_at and "begins" in fields
     series, source = _series_and_source(visitor, event, fields)
     time_fields = {"starts_at", "ends_at", "time_zone"}
-    if not (patch or resumes) or patch.keys() - time_fields or not all(patch.values()):
+    sets_only_times = patch.keys() <= time_fields and all(patch.values())
+    if not (patch or resumes) or not sets_only_times:
         return None
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
     query = _new_times(event, patch) | ({"all_upcoming": "true"} if series == event.id else {})
@@ -96,8 +97,10 @@ async def ask_to_reschedule(
     visitor: Visitor, event: EventOut, fields: Fields, impact: RescheduleImpact
 ) -> HttpResponse | None:
     """Return the confirmation page; None if already confirmed or if nothing is affected."""
-    if ("later_dates" if fields.get("later_dates") else "move_event") in fields.get("sure", ""):
+    confirmation_name = "later_dates" if fields.get("later_dates") else "move_event"
+    if confirmation_name in fields.get("sure", ""):
         return None
+    # The kinds of dependent times that would move with the event.
     kinds = {time.kind for time in impact.times} - {"reminder", "cancellation"}
     if event.status == "draft":
         kinds &= {"date"}

@@ -174,9 +174,8 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
         try:
             # Each attempt may send a different patch, so it needs its own idempotency key.
-            if response := await _confirm_and_apply(
-                visitor, event, fields, patch, f"{fields.get('key', '')}{'+' * attempt}"
-            ):
+            idempotency_key = fields.get("key", "") + "+" * attempt
+            if response := await _confirm_and_apply(visitor, event, fields, patch, idempotency_key):
                 return response
         except Problem as problem:
             if problem.code in VERSION_CONFLICT_CODES:
@@ -410,14 +409,10 @@ def _prefix_dialog_title(visitor: Visitor, field: str, fault: str) -> str:
     """Prefix an error with the title of the dialog that contains its field."""
     titles = visitor.text["settings"]["parts"]
     colon = texts(visitor.language, "formats")["colon"]
-    return next(
-        (
-            f"{titles[name]}{colon} {fault}"
-            for name, dialog in SETTINGS_DIALOGS.items()
-            if dialog.has_field(field)
-        ),
-        fault,
-    )
+    for name, dialog in SETTINGS_DIALOGS.items():
+        if dialog.has_field(field):
+            return f"{titles[name]}{colon} {fault}"
+    return fault
 
 
 def _return_url(event: EventOut, part: str, fields: Fields) -> str:

@@ -192,7 +192,10 @@ class DialogView:
         options = {}
         for question in self._event.form.questions[:row]:
             labels = answer_labels(self._visitor, question)
-            for answers in [*labels, selected_answers] if question.key == selected_question else labels:
+            offered_answers = list(labels)
+            if question.key == selected_question:
+                offered_answers.append(selected_answers)
+            for answers in offered_answers:
                 text = " / ".join(labels.get(key, key) for key in answers.split())
                 options[f"{question.key} {answers}"] = f"{text_of(question.label, self._visitor)} · {text}"
         return list(options.items())
@@ -241,7 +244,10 @@ class DialogView:
     def refund_rows(self) -> range:
         """Return the refund rows to show: the filled ones (at least one), plus one if `more` was pressed."""
         filled = [row for row in range(limits.REFUND_STEPS_MAX) if self._fields.get(f"back.{row}.percent")]
-        return range(min(max(filled, default=0) + 1 + ("more" in self._fields), limits.REFUND_STEPS_MAX))
+        row_count = max(filled, default=0) + 1
+        if "more" in self._fields:
+            row_count += 1
+        return range(min(row_count, limits.REFUND_STEPS_MAX))
 
     def may_add_refund(self) -> bool:
         has_first = bool(self._fields.get("back.0.percent"))

@@ -61,31 +61,26 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     for row, pool_key in enumerate(_shared_pools(event, types)):
         fields |= {f"p{row}.key": pool_key, f"p{row}.seats": str(capacities[pool_key])}
     for letter, is_extra in IS_EXTRA_BY_LETTER.items():
-        for row, ticket_type in enumerate(
-            ticket_type for ticket_type in types if ticket_type.is_extra == is_extra
-        ):
-            row_fields = {"key": ticket_type.key, "place": str(row)} | _ticket_type_fields(
-                ticket_type, event, language, now_ms
-            )
+        types_of_kind = [ticket_type for ticket_type in types if ticket_type.is_extra == is_extra]
+        for row, ticket_type in enumerate(types_of_kind):
+            row_fields = {"key": ticket_type.key, "place": str(row)}
+            row_fields |= _ticket_type_fields(ticket_type, event, language, now_ms)
             # Extras of one group exclude each other. `addon_to` lists the types that an extra goes with.
             if is_extra:
-                row_fields |= {"group": ticket_type.last.group or ""} | _ticket_type_checkboxes(
-                    ticket_type.last.addon_to or [], type_keys
-                )
+                row_fields["group"] = ticket_type.last.group or ""
+                row_fields |= _ticket_type_checkboxes(ticket_type.last.addon_to or [], type_keys)
             row_fields |= _price_step_fields(ticket_type, capacities, event.time_zone, language)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     for row, discount in enumerate(event.quantity_discounts):
         row_fields = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
-        row_fields |= {"all_tickets": _checkbox_value(discount.all_tickets)} | _ticket_type_checkboxes(
-            discount.ticket_types, type_keys
-        )
+        row_fields["all_tickets"] = _checkbox_value(discount.all_tickets)
+        row_fields |= _ticket_type_checkboxes(discount.ticket_types, type_keys)
         fields |= {f"d{row}.{name}": text for name, text in row_fields.items()}
     # The letter is "c" for access codes, and "b" for batches of single-use codes.
     for letter, codes in codes_of(event).items():
         for row, code in enumerate(codes):
-            row_fields = _code_fields(code, event, language) | _ticket_type_checkboxes(
-                code.ticket_types, type_keys
-            )
+            row_fields = _code_fields(code, event, language)
+            row_fields |= _ticket_type_checkboxes(code.ticket_types, type_keys)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     return fields
 
@@ -117,23 +112,27 @@ def _ticket_type_fields(
     currency = final_step.price.currency
     has_ended = is_over(final_step.closes_at, now_ms)
     tax_part = final_step.tax_parts[0] if final_step.tax_parts else None
+    restriction = ""
+    if final_step.hidden:
+        restriction = HIDDEN
+    elif ticket_type.key in code_protected_keys(event):
+        restriction = NEEDS_CODE
+
+    def amount_or_zero(minor: int | None) -> str:
+        """Format an optional amount. `amount_text` would leave 0 blank, which means "not set"."""
+        return "0" if minor == 0 else amount_text(minor, currency, language)
+
     return {
         "title": default_text(final_step.title),
         "summary": default_text(final_step.summary),
         "price": amount_text(final_step.price.amount_minor, currency, language),
-        # The minimum of a pay-what-you-want price. `amount_text` would leave 0 blank, meaning a fixed price.
-        "least": "0"
-        if final_step.minimum_minor == 0
-        else amount_text(final_step.minimum_minor, currency, language),
+        # The minimum of a pay-what-you-want price.
+        "least": amount_or_zero(final_step.minimum_minor),
         "admits": "" if final_step.admits == 1 else str(final_step.admits),  # people per ticket
         "seats": _own_limit_text(ticket_type, event),
         **({"area": area_of(event, ticket_type)} if event.hall else {}),
         # Who may buy the ticket type; empty for everybody.
-        "who": HIDDEN
-        if final_step.hidden
-        else NEEDS_CODE
-        if ticket_type.key in code_protected_keys(event)
-        else "",
+        "who": restriction,
         "approval": _checkbox_value(final_step.needs_approval),
         "tax": percent_text(final_step.tax_percent, language),
         # A part of the price with its own tax rate, such as food.
@@ -141,9 +140,7 @@ def _ticket_type_fields(
         "part_price": amount_text(tax_part.amount_minor, currency, language) if tax_part else "",
         "part_tax": percent_text(tax_part.tax_percent, language) if tax_part else "",
         # The ticket's value. Any amount paid above it is a donation.
-        "worth": "0"
-        if final_step.worth_minor == 0
-        else amount_text(final_step.worth_minor, currency, language),
+        "worth": amount_or_zero(final_step.worth_minor),
         "opens": format_local_time(final_step.opens_at, zone),
         "closes": "" if has_ended else format_local_time(final_step.closes_at, zone),
         "off": _checkbox_value(has_ended),
@@ -160,11 +157,9 @@ def _own_limit_text(ticket_type: SteppedTicketType, event: EventOut) -> str:
     capacities = _capacities(event)
     shared_capacity = capacities.get(seats_pool(event, ticket_type))
     own_capacity = capacities.get(ticket_type.pool)
-    return (
-        ""
-        if own_capacity is None or own_capacity == shared_capacity
-        else str(own_capacity // ticket_type.item_count)
-    )
+    if own_capacity is None or own_capacity == shared_capacity:
+        return ""
+    return str(own_capacity // ticket_type.item_count)
 
 
 def _price_step_fields(

@@ -136,14 +136,8 @@ class TicketTypesParser:
             # limit sales: 100 seats per day ("seats_day") on three days allow 300 day tickets.
             venue_capacity = self.pools[self._venue_pool]["capacity"]
             if isinstance(seats := form.integer("seats_day"), int):
-                for pool in (
-                    self._venue_pool,
-                    *(
-                        stored_type.pool
-                        for stored_type in self._stored_types.values()
-                        if not stored_type.is_extra
-                    ),
-                ):
+                type_pools = [stored.pool for stored in self._stored_types.values() if not stored.is_extra]
+                for pool in (self._venue_pool, *type_pools):
                     if pool and pool not in days and self.pools[pool]["capacity"] == venue_capacity:
                         self.pools[pool]["capacity"] = seats * len(days)
         # Reassign the day pools of each step, unless its days are unchanged and no daily capacity is set.
@@ -394,9 +388,8 @@ class TicketTypesParser:
         """
         days = [day.key for day in self._event.days]
         if row.changed("slots_only", *(f"day.{key}" for key in days)):
-            step["days"] = [key for key in days if row.text(f"day.{key}")] or (
-                [] if row.text("slots_only") else None
-            )
+            ticked_days = [key for key in days if row.text(f"day.{key}")]
+            step["days"] = ticked_days if ticked_days or row.text("slots_only") else None
 
     def _set_extra(self, row: Row, step: TicketTypeBody) -> None:
         """Set an extra's group of alternatives and the ticket types to which it can be added."""
@@ -451,24 +444,20 @@ class TicketTypesParser:
         self, row: Row, step_row: Row, stored_step: TicketTypeOut | None, final_step: TicketTypeBody
     ) -> TicketTypeBody:
         """Parse an earlier price step, which ends on a date, after a quantity, or both."""
-        step: TicketTypeBody = (
-            msgspec.to_builtins(stored_step)
-            if stored_step
-            else {
-                **final_step,
-                "key": self._reserve_key(final_step["key"]),
-                "after": None,
-                "minimum_minor": None,
-            }
-        )
+        step: TicketTypeBody
+        if stored_step:
+            step = msgspec.to_builtins(stored_step)
+        else:
+            key = self._reserve_key(final_step["key"])
+            step = {**final_step, "key": key, "after": None, "minimum_minor": None}
         step |= _shared_step_fields(final_step)
         if stored_step is None or step_row.changed("title") or row.changed("title"):
             step_title = step_row.text("title")
-            step["title"] = (
-                edited_text(step["title"] if stored_step else None, step_title, row.language)
-                if step_title
-                else final_step["title"]
-            )
+            if step_title:
+                stored_title = step["title"] if stored_step else None
+                step["title"] = edited_text(stored_title, step_title, row.language)
+            else:
+                step["title"] = final_step["title"]
         if stored_step is None or step_row.changed("price") or self._currency_changed:
             currency = final_step["price"]["currency"]
             step["price"] = {"amount_minor": step_row.amount("price", currency), "currency": currency}

@@ -91,11 +91,9 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         raise invalid_body(FieldFault("/rows", "missing"))
     existing_seats = list(hall.seats.values()) if hall else []
     section_seats = [seat for seat in existing_seats if seat.section == section_name]
-    # The last entry is used: the section's last price area, else the plan's last one, else the default.
-    area_candidates = [
-        DEFAULT_POOL,
-        *(seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL),
-    ]
+    # The new rows get the section's last price area, else the plan's last one, else the default.
+    used_areas = [seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL]
+    area = used_areas[-1] if used_areas else DEFAULT_POOL
     if row_names.isdecimal() and not section_seats:  # a number alone is a row count in a new section
         row_names = f"1-{row_names}"
     # A table is stored as a row whose name starts with `TABLE_MARK`.
@@ -104,17 +102,9 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
             TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in row_names.split(",")
         )
     existing_lines = write_hall(hall.sections).splitlines() if hall else []
+    new_lines = [f"= {section_name}", f"[{area}]", f"{row_names}: {seats_text}"]
     with hall_errors_at("rows"):
-        return write_hall(
-            parse_sections(
-                [
-                    *existing_lines,
-                    f"= {section_name}",
-                    f"[{area_candidates[-1]}]",
-                    f"{row_names}: {seats_text}",
-                ]
-            )
-        )
+        return write_hall(parse_sections([*existing_lines, *new_lines]))
 
 
 def parse_bounded_count(field: str, text: str, maximum: int) -> int:

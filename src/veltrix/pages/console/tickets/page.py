@@ -111,14 +111,14 @@ class TicketPages(PageGroup):
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales, may_skip_groups=may_skip_groups)
                 if review := await review_translations(visitor, event, submitted, patch.body):
                     return review
-                if not has_confirmed(submitted) and (
-                    confirmation := await _confirmation(visitor, event, submitted, patch, sales)
-                ):
-                    return confirmation
-                if patch.is_fully_parsed and (
-                    question := await ask_about_sold(visitor, event, submitted, patch.body)
-                ):
-                    return question
+                if not has_confirmed(submitted):
+                    confirmation = await _confirmation(visitor, event, submitted, patch, sales)
+                    if confirmation:
+                        return confirmation
+                if patch.is_fully_parsed:
+                    vat_question = await ask_about_sold(visitor, event, submitted, patch.body)
+                    if vat_question:
+                        return vat_question
                 path, body = f"/v1/events/{event.id}", patch.body | sold_vat_choice(submitted)
                 # Each attempt may send a different patch, so it needs its own idempotency key.
                 await visitor.api.patch(
@@ -249,18 +249,18 @@ def _open_row_or_dialog(fields: Fields, faults: dict[str, str]) -> tuple[Row | N
     If the form names neither, open the one with the first error, unless that error comes from a menu action
     or a deletion, where there is no input to correct.
     """
-    if (row := find_open_row(fields)) or fields.get("dialog") in _DIALOG_PREFIXES:
-        return row, "" if row else fields["dialog"]
+    if row := find_open_row(fields):
+        return row, ""
+    if fields.get("dialog") in _DIALOG_PREFIXES:
+        return None, fields["dialog"]
     first_error_field = "" if "action" in fields else next(iter(faults), "")
-    dialog = next(
-        (name for name, prefixes in _DIALOG_PREFIXES.items() if first_error_field.startswith(prefixes)), ""
-    )
-    is_in_row = (
-        not dialog and first_error_field.startswith(ROW_LETTERS) and not first_error_field.endswith(".gone")
-    )
-    return Row(
-        fields, original={}, prefix=first_error_field.partition(".")[0] + "."
-    ) if is_in_row else None, dialog
+    for dialog, prefixes in _DIALOG_PREFIXES.items():
+        if first_error_field.startswith(prefixes):
+            return None, dialog
+    if first_error_field.startswith(ROW_LETTERS) and not first_error_field.endswith(".gone"):
+        row_prefix = first_error_field.partition(".")[0] + "."
+        return Row(fields, original={}, prefix=row_prefix), ""
+    return None, ""
 
 
 def _title_of(view: TicketsView, fields: Fields, name: str) -> str:

@@ -220,14 +220,16 @@ def _parse_discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dic
     }
     percent = row.text("percent").removesuffix("%").strip()
     chosen = parser.checked_types(row)
-    is_changed = chosen != parser.checked_types(row, before=True)
+    step_keys: list[str] | ParseFailure
+    if chosen != parser.checked_types(row, before=True):
+        step_keys = parser.price_step_keys(chosen)
+    else:
+        step_keys = _updated_keys(existing.get(row.prefix, []), parser, f"{percent} %")
     return {
         "min_tickets": parse_count(row.text("min_tickets")),
         "percent": parse_count(percent),
         "all_tickets": bool(row.text("all_tickets")),
-        "categories": parser.price_step_keys(chosen)
-        if is_changed
-        else _updated_keys(existing.get(row.prefix, []), parser, f"{percent} %"),
+        "categories": step_keys,
     }
 
 
@@ -340,11 +342,11 @@ def _delete_fields_by_pointer(body: Mapping[str, Any], parser: TicketTypesParser
     }
     lists["form/questions"] = body.get("form", {}).get("questions", [])
     lists["programme"] = [item.get("slots", {"categories": []}) for item in body["programme"]]
-    return {
-        f"/{name}/{index}" + ("" if name == "programme" else "/categories"): parser.delete_fields[
-            entry["categories"].params["key"]
-        ]
-        for name, entries in lists.items()
-        for index, entry in enumerate(entries)
-        if isinstance(entry["categories"], ParseFailure)
-    }
+    field_by_pointer = {}
+    for name, entries in lists.items():
+        for index, entry in enumerate(entries):
+            failure = entry["categories"]
+            if isinstance(failure, ParseFailure):
+                pointer = f"/{name}/{index}" if name == "programme" else f"/{name}/{index}/categories"
+                field_by_pointer[pointer] = parser.delete_fields[failure.params["key"]]
+    return field_by_pointer

@@ -25,6 +25,9 @@ from veltrix.pages.console.tickets.slot_forms import is_private
 from veltrix.pages.console.tickets.slot_times import RowTimes
 
 _MINUTE_MS: Final = 60_000
+_DATE: Final = slice(0, 10)
+_CLOCK: Final = slice(11, 16)
+"""The parts YYYY-MM-DD and HH:MM of a local ISO time."""
 _CONFIRMATION_NAME: Final = "doubtful_slots"
 
 
@@ -40,17 +43,18 @@ def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> 
     closed = sorted(number for number, at_ms in zip(numbers, starts_ms, strict=True) if at_ms not in typed_ms)
     all_ms = sorted(typed_ms.union(starts_ms))
     # A cancelled slot may come first, even on the date before the first typed time.
-    first, first_typed = (local_time(times[0], event.time_zone) for times in (all_ms, typed.starts_ms))
-    day_start = _period(event, typed)[0]
-    days_after_item_day = typed.item_fields.get("next_date", is_night(first_typed[11:16], day_start))
-    days_after_item_day -= (
-        datetime.fromisoformat(first_typed[:10]) - datetime.fromisoformat(first[:10])
-    ).days
+    first = local_time(all_ms[0], event.time_zone)
+    first_typed = local_time(typed.starts_ms[0], event.time_zone)
+    day_start, _ = _period(event, typed)
+    # 1 if the first slot is after the midnight that ends the programme item's day, otherwise 0.
+    days_after_item_day = int(typed.item_fields.get("next_date", is_night(first_typed[_CLOCK], day_start)))
+    added_period = datetime.fromisoformat(first_typed[_DATE]) - datetime.fromisoformat(first[_DATE])
+    days_after_item_day -= added_period.days
     if days_after_item_day < 0 or not _is_rising(starts_ms):
         raise invalid_body(FieldFault("/times", "slots_missing", {"given": row.settings.key}))
-    times = RowTimes.of(all_ms, typed.slot_fields["minutes"], first[11:16])
+    times = RowTimes.of(all_ms, typed.slot_fields["minutes"], first[_CLOCK])
     times.item_fields["day"] = typed.item_fields["day"]
-    if days_after_item_day != is_night(first[11:16], day_start):
+    if days_after_item_day != is_night(first[_CLOCK], day_start):
         times.item_fields["next_date"] = bool(days_after_item_day)
     times.slot_fields.update(day=typed.slot_fields["day"], closed=closed)
     cancelled = set(row.settings.closed).difference(row.settings.surplus)
@@ -107,17 +111,17 @@ def ask_about_doubtful_times(
         return None
     zone = event.time_zone if event else fields["time_zone"]
     length_ms = times.slot_fields["minutes"] * _MINUTE_MS
-    unchanged_ms = (
-        set(map(start_ms, row.open_slots))
-        if row and row.settings.minutes == times.slot_fields["minutes"]
-        else set()
-    )
-    doubts = {start_ms(slot): "reopened" for slot in row.slots if row.is_closed(slot)} if row else {}
+    unchanged_ms: set[int] = set()
+    doubts: dict[int, str] = {}  # the text key of the reason for doubt, by the slot's start
+    if row:
+        if row.settings.minutes == times.slot_fields["minutes"]:
+            unchanged_ms = set(map(start_ms, row.open_slots))
+        doubts = {start_ms(slot): "reopened" for slot in row.slots if row.is_closed(slot)}
     if is_private(FormValues(fields, original={})):
-        for pair in pairwise(times.starts_ms):
-            is_known = row and row.settings.exclusive and unchanged_ms.issuperset(pair)
-            if pair[1] < pair[0] + length_ms and not is_known:
-                doubts |= dict.fromkeys(pair, "overlapping")
+        for earlier_ms, later_ms in pairwise(times.starts_ms):
+            was_accepted_before = row and row.settings.exclusive and {earlier_ms, later_ms} <= unchanged_ms
+            if later_ms < earlier_ms + length_ms and not was_accepted_before:
+                doubts[earlier_ms] = doubts[later_ms] = "overlapping"
     if event:
         starts, ends = _period(event, times)
         first_ms, last_ms = instant_ms(starts, zone), end_ms(starts, ends, zone) - length_ms
@@ -127,7 +131,7 @@ def ask_about_doubtful_times(
             if not first_ms <= at_ms <= last_ms
         }
     else:
-        doubts |= {at_ms: "night" for at_ms in times.starts_ms if local_time(at_ms, zone)[11:16] < MORNING}
+        doubts |= {at_ms: "night" for at_ms in times.starts_ms if local_time(at_ms, zone)[_CLOCK] < MORNING}
     words = visitor.text["slots"]["doubts"]
     lines = [
         (visitor.fmt.when(at_ms, zone, at_ms + length_ms, short=True), words[doubts[at_ms]])

@@ -146,12 +146,11 @@ class SlotPages(PageGroup):
                 return review
             if question := ask_about_doubtful_times(visitor, event, fields, typed, row):
                 return question
-            if "move_slots" not in fields.get("sure", "") and (
-                order_count := await _count_affected_orders(visitor, event, row, times, fields)
-            ):
-                return ask_confirmation(
-                    visitor, event, fields, "move_slots", order_count, _format_times(visitor, event, typed)
-                )
+            if "move_slots" not in fields.get("sure", ""):
+                order_count = await _count_affected_orders(visitor, event, row, times, fields)
+                if order_count:
+                    times_text = _format_times(visitor, event, typed)
+                    return ask_confirmation(visitor, event, fields, "move_slots", order_count, times_text)
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event, row), "saved")
 
@@ -163,7 +162,8 @@ class SlotPages(PageGroup):
     @console_form(f"{_ROW_PATH}/cancel", "cancelSlots", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Cancel one slot or the rest of a row. Slots that cannot have bookings are simply closed."""
-        (event, row), slot_key = await _event_and_row(visitor), fields.get("slot", "")
+        event, row = await _event_and_row(visitor)
+        slot_key = fields.get("slot", "")
         slots = _slots_to_cancel(visitor, event, row, slot_key)
         with on_problem(_cancel_dialog, visitor, event, row, fields):
             if _can_have_bookings(event):

@@ -100,7 +100,7 @@ def times_on(day: date, zone: str, form: Row) -> RowTimes:
     entries = _parse_entries(form)
     # A start without an end is resolved as a period of a whole day.
     periods = [
-        resolve_period(day + entry.is_next_date * _DAY, entry.start, entry.end or entry.start, zone)
+        resolve_period(day + _DAY if entry.is_next_date else day, entry.start, entry.end or entry.start, zone)
         for entry in entries
     ]
     lengths = {period.minutes for period in periods}
@@ -131,19 +131,16 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     """
     start_time = _parse_entries(form)[0].start
     listed_day = next((candidate for candidate in event.days if candidate.key == form.text("day")), None)
-    day_start, day_end = map(
-        datetime.fromisoformat, ((listed_day or event).starts_at, (listed_day or event).ends_at)
-    )
+    period = listed_day or event
+    day_start, day_end = datetime.fromisoformat(period.starts_at), datetime.fromisoformat(period.ends_at)
     first_date = date.fromisoformat(event.starts_at[:10])
-    day_number = (
-        (day_start.date() - first_date).days + 1
-        if listed_day
-        else require_number(form.integer("day") or 1, "day")
-    )
+    if listed_day:
+        day_number = (day_start.date() - first_date).days + 1
+    else:
+        day_number = require_number(form.integer("day") or 1, "day")
     day_number = min(max(1, day_number), limits.PROGRAMME_DAYS_MAX)
-    slot_start = datetime.combine(
-        day_start.date() if listed_day else first_date + (day_number - 1) * _DAY, start_time
-    )
+    chosen_date = day_start.date() if listed_day else first_date + (day_number - 1) * _DAY
+    slot_start = datetime.combine(chosen_date, start_time)
     # Unless `next_date` says otherwise, the API takes a time before both 05:00 and the day's start to mean
     # the following night. So that field is sent only if this assumption is wrong.
     assumed_after_midnight = is_night(f"{start_time:%H:%M}", day_start.isoformat())
@@ -153,14 +150,12 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     # The assumption also holds on the event's first date if that night follows the event and is nearer to it
     # than the morning, and for an edited row that was already at night.
     is_night_nearer = timedelta() <= slot_start + _DAY - day_end < day_start - slot_start
-    was_after_midnight = (bool(listed_day) or day_number == 1) and previous_start[
-        :10
-    ] == f"{(slot_start + _DAY).date()}"
-    is_after_midnight = is_overnight or (
-        assumed_after_midnight
-        and ((slot_start.date() == first_date and is_night_nearer) or was_after_midnight)
-    )
-    times = times_on(slot_start.date() + is_after_midnight * _DAY, event.time_zone, form)
+    next_date = chosen_date + _DAY
+    was_on_next_date = previous_start[:10] == next_date.isoformat()
+    was_after_midnight = (bool(listed_day) or day_number == 1) and was_on_next_date
+    assumption_holds = (chosen_date == first_date and is_night_nearer) or was_after_midnight
+    is_after_midnight = is_overnight or (assumed_after_midnight and assumption_holds)
+    times = times_on(next_date if is_after_midnight else chosen_date, event.time_zone, form)
     times.item_fields["day"] = day_number
     times.slot_fields["day"] = listed_day and listed_day.key
     if is_after_midnight != assumed_after_midnight:

@@ -51,19 +51,19 @@ class VatPages(PageGroup):
         event = await read_event(visitor)
         rate = Row(fields, {}).percent("percent")
         details = await invoice_details(visitor)
-        error_field = "exempt" if rate == 0 and lacks_exemption_reason(visitor, details) else "percent"
-        if error_field == "exempt" and not fields.get(error_field, "").strip():
+        needs_reason = rate == 0 and lacks_exemption_reason(visitor, details)
+        error_field = "exempt" if needs_reason else "percent"
+        if needs_reason and not fields.get(error_field, "").strip():
             faults = {error_field: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
         patch = {"categories": ticket_types_with_vat(event, rate)} | sold_vat_choice(fields)
-        is_unchanged = error_field == "percent" and patch["categories"] == list(
-            msgspec.to_builtins(event.ticket_types)
-        )
+        stored_types = list(msgspec.to_builtins(event.ticket_types))
+        is_unchanged = not needs_reason and patch["categories"] == stored_types
         if is_unchanged and fields.get("keep_sold_vat") == "":
             # Correcting sold tickets is preselected and mails invoices, so it requires a changed rate.
             return await _page(visitor, event, fields, notice=visitor.text["tickets"]["vat_unchanged"])
         try:
-            if details and error_field == "exempt":
+            if details and needs_reason:
                 await save_exemption_reason(visitor, details, fields["exempt"])
             path, key = f"/v1/events/{event.id}", fields.get("key", "")
             await visitor.api.patch(path, patch, key=key, version=event.version)
@@ -83,9 +83,10 @@ async def ask_about_sold(
         for body in patch.get("categories", ())
         if body["key"] in stored and _changes_vat(stored[body["key"]], body)
     }
-    if "change_vat" in fields.get("sure", "") or not (
-        options := await _sold_vat_options(visitor, event, changed)
-    ):
+    if "change_vat" in fields.get("sure", ""):  # already answered
+        return None
+    options = await _sold_vat_options(visitor, event, changed)
+    if not options:
         return None
     return ask_confirmation(
         visitor,
@@ -132,8 +133,9 @@ async def _skipped_dates_note(visitor: Visitor, event: EventOut) -> str:
                 and await _keeps_vat(visitor, event, date, now)
             ):
                 days.append(visitor.fmt.day(date.start, "UTC", short=True))
-        if not (cursor := page.next_cursor or ""):
+        if not page.next_cursor:
             break
+        cursor = page.next_cursor
     named = days if len(days) <= limits.SERIES_LISTED_DATES_MAX else [days[0], "…", *days[-2:]]
     text = visitor.text["tickets"]["vat_skipped"]
     return str(text.format(count=len(days), days=visitor.fmt.comma.join(named))) if days else ""
@@ -143,9 +145,10 @@ async def _keeps_vat(visitor: Visitor, model: EventOut, date: SeriesDateOut, now
     """Whether an occurrence is cancelled, has begun, or was given a VAT rate of its own."""
     if date.status == "cancelled" or (date.starts_at < now and not date.undated):
         return True
-    return date.by_hand and vat_rate(
-        await visitor.api.read(EventOut, f"/v1/events/{date.event}")
-    ) != vat_rate(model)
+    if not date.by_hand:
+        return False
+    occurrence = await visitor.api.read(EventOut, f"/v1/events/{date.event}")
+    return vat_rate(occurrence) != vat_rate(model)
 
 
 def sold_vat_choice(fields: Fields) -> dict[str, Any]:

@@ -196,7 +196,9 @@ class TicketsView:
                 used_options.add(option)
         # The tax field also has a value when it merely repeats the event's VAT rate, which is no reason to
         # show it.
-        used_options = used_options - {"tax"} | ({"tax"} if has_own_vat else set())
+        used_options.discard("tax")
+        if has_own_vat:
+            used_options.add("tax")
         options = [
             option for option in _OPTIONAL_INPUTS[letter] if option in used_options or option in requested
         ]
@@ -269,7 +271,9 @@ class TicketsView:
         parts = [words["per_order"].format(count=event.tickets_per_registration)]
         if event.tickets_per_person:
             parts.append(words["per_person"].format(count=event.tickets_per_person))
-        return ", ".join([*parts, *([words["one_order"]] if event.one_per_email else [])])
+        if event.one_per_email:
+            parts.append(words["one_order"])
+        return ", ".join(parts)
 
     def _ticket_row(self, letter: str, ticket_type: SteppedTicketType) -> RowView:
         """Build the row of a ticket type or extra.

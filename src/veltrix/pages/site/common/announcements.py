@@ -122,5 +122,6 @@ class HolderAnnouncements:
             if rendered := self._previews.on_page(
                 draft, event, registration, access.ticket_number, name, link, join_url
             ):
-                announcements.append(Announcement(rendered[0], Markup(rendered[1])))  # noqa: S704 - rendered Markdown
+                headline, html = rendered
+                announcements.append(Announcement(headline, Markup(html)))  # noqa: S704 - rendered Markdown
         return announcements

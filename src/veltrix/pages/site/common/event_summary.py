@@ -73,10 +73,11 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
     language = fmt.language
     days: dict[date, list[tuple[str, str, str, int]]] = {}
     for item in spec.programme:
-        if item.slots and (
-            item.slots.count > 1 or not spec.is_addon_row(item.slots) or item_slots(spec, item)[0].is_closed
-        ):
-            continue  # a cancelled slot is not listed, and only the checkout shows slots to choose from
+        if item.slots:
+            # Only the checkout shows slots to choose from, and a cancelled slot is not listed at all.
+            is_choice = item.slots.count > 1 or not spec.is_addon_row(item.slots)
+            if is_choice or item_slots(spec, item)[0].is_closed:
+                continue
         parts = (item.details, item.slots.place if item.slots else None)
         details = " · ".join(part.best(language) for part in parts if part)
         day = item_date(spec, item)

@@ -473,13 +473,9 @@ def describe_changes(
 
 def _hash_text(text: Text | None) -> str:
     """A hash of a text in all languages, because the visitor may change the language meanwhile."""
-    return _hash(
-        *(
-            ()
-            if text is None
-            else [part for translation in sorted(text.values.items()) for part in translation]
-        )
-    )
+    if text is None:
+        return _hash()
+    return _hash(*(part for translation in sorted(text.values.items()) for part in translation))
 
 
 def _hash(*parts: str) -> str:

@@ -91,30 +91,30 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
         key for key in admission_keys for _ in range(_quantity(values, key) * item_count(spec, key))
     ]
     unassigned = unassigned[: limits.TICKETS_PER_REGISTRATION_MAX]
-    # The existing tickets as (index, type key). The key is "" if the quantities no longer include the type.
-    tickets: list[tuple[int, str]] = []
-    while (type_key := values.get(f"s{len(tickets)}.category")) is not None:
+    # The type key of each existing ticket, by index. It is "" if the quantities no longer include the type.
+    type_by_index: dict[int, str] = {}
+    while (type_key := values.get(f"s{len(type_by_index)}.category")) is not None:
         requested = type_key if type_key in unassigned else _earlier_step_among(unassigned, type_key, spec)
         if requested:
             unassigned.remove(requested)
-        tickets.append((len(tickets), type_key if requested else ""))
+        type_by_index[len(type_by_index)] = type_key if requested else ""
     # Reuse the tickets that lost their type before adding new ones.
-    for position, (index, type_key) in enumerate(tickets):
+    for index, type_key in type_by_index.items():
         if not type_key and unassigned:
-            tickets[position] = index, unassigned.pop(0)
+            type_by_index[index] = unassigned.pop(0)
     # The contact's ticket must stay, so it takes the type of the last ticket, which is removed instead.
-    if tickets and not tickets[0][1]:
-        last_ticket = next((ticket for ticket in reversed(tickets) if ticket[1]), None)
-        if last_ticket is not None:
-            tickets.remove(last_ticket)
-            tickets[0] = 0, last_ticket[1]
+    typed_indexes = [index for index, type_key in type_by_index.items() if type_key]
+    if typed_indexes and not type_by_index[0]:
+        type_by_index[0] = type_by_index.pop(typed_indexes[-1])
     # Keep the tickets that still have a type, and always the contact's ticket at index 0.
-    kept_tickets = [ticket for ticket in tickets if ticket[1] or not ticket[0]]
-    _renumber_tickets(values, [index for index, _ in kept_tickets])
-    type_keys = [type_key for _, type_key in kept_tickets] + unassigned or [""]
+    kept_indexes = [index for index, type_key in type_by_index.items() if type_key or index == 0]
+    _renumber_tickets(values, kept_indexes)
+    type_keys = [type_by_index[index] for index in kept_indexes] + unassigned
+    if not type_keys:
+        type_keys = [""]
     values |= {f"s{index}.category": type_key for index, type_key in enumerate(type_keys)}
     values["seats"] = str(len(type_keys))
-    return list(range(len(kept_tickets), len(type_keys)))
+    return list(range(len(kept_indexes), len(type_keys)))
 
 
 def _quantity(values: Mapping[str, str], key: str) -> int:
@@ -130,7 +130,9 @@ def assign_addons(
     Existing assignments are kept where possible. `tickets` maps indexes to ticket type keys.
     """
     remaining_quantity = {}
-    for addon in (addon for addon in addons if QUANTITY_PREFIX + addon.key in values):
+    for addon in addons:
+        if QUANTITY_PREFIX + addon.key not in values:
+            continue
         remaining_quantity[addon.key] = _quantity(values, addon.key)
         for index, type_key in tickets.items():
             name = addon_field(index, addon.key, addon.group)
@@ -293,13 +295,13 @@ def chosen_prices(
         for ticket_type in spec.ticket_types
         if ticket_type.minimum_minor is not None
     }
-    prices = (
-        parse_amount(values.get(price_field(index, key), ""), currencies[key], language)
-        if key in currencies
-        else None
-        for index, key in enumerate(type_keys)
-    )
-    return [price if isinstance(price, int) and price >= 0 else None for price in prices]
+    prices = []
+    for index, key in enumerate(type_keys):
+        price = None
+        if key in currencies:
+            price = parse_amount(values.get(price_field(index, key), ""), currencies[key], language)
+        prices.append(price if isinstance(price, int) and price >= 0 else None)
+    return prices
 
 
 def ticket_choices(
@@ -309,16 +311,14 @@ def ticket_choices(
     entered.
     """
     prices = chosen_prices(values, type_keys, spec, language)
-    return [
-        TicketChoice(
-            key,
-            tuple(addons_chosen(values, index, (addon for addon in spec.ticket_types if addon.adds_to(key))))
-            if not spec.is_donation(key)
-            else (),
-            prices[index],
-        )
-        for index, key in enumerate(type_keys)
-    ]
+    choices = []
+    for index, key in enumerate(type_keys):
+        addon_keys = []
+        if not spec.is_donation(key):
+            fitting_addons = (addon for addon in spec.ticket_types if addon.adds_to(key))
+            addon_keys = addons_chosen(values, index, fitting_addons)
+        choices.append(TicketChoice(key, tuple(addon_keys), prices[index]))
+    return choices
 
 
 def price_field(index: int, key: str) -> str:
@@ -412,9 +412,9 @@ def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool
     offered = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.adds_to(type_key)}
     if not offered.issuperset(addons):
         return True
-    return not set(_visible_inputs(spec, type_key, addons)) <= set(
-        _visible_inputs(spec, rendered_for.partition(" ")[0], rendered_for.split())
-    )
+    rendered_type_key = rendered_for.partition(" ")[0]
+    rendered_inputs = set(_visible_inputs(spec, rendered_type_key, rendered_for.split()))
+    return not rendered_inputs.issuperset(_visible_inputs(spec, type_key, addons))
 
 
 def _visible_inputs(spec: EventSpec, type_key: str, addon_keys: Collection[str]) -> Iterator[str]:

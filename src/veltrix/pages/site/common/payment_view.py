@@ -169,15 +169,14 @@ def preview_cancellation(
     )
     # `statement_of` covers everybody's money, so the difference is what previous holders may get back.
     others_before_minor = statement_of(event, registration).refundable_minor - before.refundable_minor
+    others_after_minor = statement_of(event, cancelled_registration).refundable_minor - after.refundable_minor
     already_owed = _refunds_by_method(before)
     offset_minor = sum(min(line.owed_minor, chargebacks.get(line.payment.id, 0)) for line in after.payments)
     return CancellationPreview(
         refunds=_refunds_by_method(after) - already_owed - Counter(online=offset_minor),
         fee_minor=after.fee_minor - before.fee_minor,
         is_undecided=after.undecided_minor > before.undecided_minor,
-        refunds_previous_holder=statement_of(event, cancelled_registration).refundable_minor
-        - after.refundable_minor
-        > others_before_minor,
+        refunds_previous_holder=others_after_minor > others_before_minor,
         has_paid=before.own_minor > 0,
         owed_minor=already_owed.total(),
         lost_discount_minor=sum(

@@ -548,13 +548,10 @@ class RegistrationViewBuilder:
         if has_ended and not (event.spec.sells_passes or self._has_late_slots()):
             return status, text["status_over"], ""
         if status is RegistrationStatus.HELD:
-            lead = "lead_held" if self._may_confirm() else "lead_held_organizer"
             deadline = self._fmt.deadline(self._hold_ends_ms(), event.spec.time_zone)
             if needs_mail_code(registration) and self._only_ticket is None:
                 return status, text["mail_code_heading"], text["lead_provisional"].format(deadline=deadline)
-            key = "lead_held_unpaid" if self._awaits_payment() else lead
-            key = "lead_overdue" if registration.overdue_since_ms else key
-            return status, heading, text[key].format(deadline=deadline)
+            return status, heading, text[self._held_lead_key()].format(deadline=deadline)
         if status is RegistrationStatus.WAITLISTED:
             single_key = "lead_waitlisted" if self._waitlist_ahead else "lead_waitlisted_next"
             lead = "lead_party_waitlisted" if len(registration.tickets()) > 1 else single_key
@@ -565,6 +562,13 @@ class RegistrationViewBuilder:
             return status, text["status_passed_on"], ""
         lead = text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
         return status, heading, text["lead_suspicious"] if self._is_released_as_suspicious() else lead
+
+    def _held_lead_key(self) -> str:
+        if self._registration.overdue_since_ms:
+            return "lead_overdue"
+        if self._awaits_payment():
+            return "lead_held_unpaid"
+        return "lead_held" if self._may_confirm() else "lead_held_organizer"
 
     def _needs_new_slot(self) -> bool:
         """Whether the reader can replace a cancelled slot, without which their ticket is not valid."""

@@ -32,13 +32,13 @@ def entry_fields(spec: EventSpec) -> dict[str, str]:
     Rows for the same ticket types share a field. The fields are named `slot`, `slot1`, `slot2` and so on.
     """
     field_by_ticket_types: dict[frozenset[str], str] = {}
-    return {
-        row.key: field_by_ticket_types.setdefault(
-            frozenset(row.ticket_types), f"slot{len(field_by_ticket_types) or ''}"
-        )
-        for row in spec.slot_rows
-        if not spec.is_addon_row(row)
-    }
+    field_by_row = {}
+    for row in spec.slot_rows:
+        if spec.is_addon_row(row):
+            continue
+        next_field = f"slot{len(field_by_ticket_types)}" if field_by_ticket_types else "slot"
+        field_by_row[row.key] = field_by_ticket_types.setdefault(frozenset(row.ticket_types), next_field)
+    return field_by_row
 
 
 def entry_slot(values: Mapping[str, str], type_key: str, spec: EventSpec) -> Slot | None:

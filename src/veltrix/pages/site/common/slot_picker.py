@@ -146,16 +146,15 @@ class SlotPicker:
         first_slot = options[0].slot
         row = first_slot.row
         group_size = self._text["exclusive_range" if row.min_people > 1 else "exclusive"]
+        shows_duration = row.offsets or row.exclusive or spec.is_addon_row(row)
+        shows_group_size = row.exclusive and row.capacity > 1
+        has_room = any(self._view.free_in(option.slot) for option in options)
         detail = _joined(
             self._day_and_place(first_slot),
-            self._format_duration(row.minutes)
-            if row.offsets or row.exclusive or spec.is_addon_row(row)
-            else "",
-            group_size.format(least=row.min_people, most=row.capacity)
-            if row.exclusive and row.capacity > 1
-            else "",
+            self._format_duration(row.minutes) if shows_duration else "",
+            group_size.format(least=row.min_people, most=row.capacity) if shows_group_size else "",
             options[0].price,
-            "" if any(self._view.free_in(option.slot) for option in options) else self._text["full"],
+            "" if has_room else self._text["full"],
         )
         title = self._text["entry_time"] if first_slot.title == spec.title else options[0].name
         return SlotGroup(

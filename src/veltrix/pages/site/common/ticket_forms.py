@@ -70,18 +70,18 @@ def ticket_form(
         return TicketForm(type_key, ticket_type.title, choice=choice, asks=bool(choice), is_donation=True)
     fitting = [addon for addon in page_view.addons if addon.fits(type_key) and addon.offer in ON_SALE]
     chosen = addons_chosen(values, index, fitting)
-    offered = tuple(addon.key for addon in fitting if offers_addons)
+    offered = tuple(addon.key for addon in fitting) if offers_addons else ()
     # An invitee's further tickets are for companions. Their sections always ask something, as do all sections
     # if the event wants each attendee's name (`page_view.names`).
     is_companion = index > 0 and "invitation" in values
+    has_questions = any(question.is_asked((type_key, *chosen)) for question in page_view.ticket_questions)
     return TicketForm(
         type_key,
         ticket_type.title,
         tuple(addon for addon in fitting if addon.key in chosen),
         offered,
         choice,
-        asks=bool(choice or offered or page_view.names or is_companion)
-        or any(question.is_asked((type_key, *chosen)) for question in page_view.ticket_questions),
+        asks=bool(choice or offered or page_view.names or is_companion or has_questions),
         later=bool(values.get(f"s{index}.later")),
         is_beyond_code=is_beyond_code,
     )

@@ -4,6 +4,8 @@ A ticket type (in `spec.ticket_types`) takes a seat from each of its pools, whic
 example, "Regular" uses the pool "hall" of 500 seats, and "Early bird" uses both "hall" and its own pool of
 50. If "Regular" comes `after` "Early bird", the two are price steps: "Regular" goes on sale once the 50 are
 sold or the early sale ends.
+
+`event_view.py` calls `TicketTypeViewBuilder.views`, and the checkout templates show one row for each view.
 """
 
 from __future__ import annotations
@@ -58,10 +60,11 @@ ON_SALE: Final = (TicketTypeAvailability.FREE, TicketTypeAvailability.WAITLIST)
 
 
 class PriceChoice(NamedTuple):
-    """The price input of a pay-what-you-want ticket: a hint, and the suggested price."""
+    """The price input of a pay-what-you-want ticket."""
 
     hint: str
     usual: str
+    """The suggested price, formatted for the input."""
 
 
 class TicketTypeView(NamedTuple):
@@ -71,24 +74,28 @@ class TicketTypeView(NamedTuple):
     title: str
     summary: str
     price: str
+    """The formatted price that the visitor pays."""
     price_minor: int
     full_minor: int
     """The price without the discount of the visitor's access code."""
     before: str
-    """`full_minor` as text; empty without a discount."""
+    """The formatted price before the discount; empty without a discount."""
     taxed: bool
+    """Whether the price includes VAT."""
     currency: str
     pools: tuple[str, ...]
     free: int
-    """The seats left in the scarcest pool."""
+    """The number of free seats, in whichever of its pools has the fewest."""
     offer: TicketTypeAvailability
+    """Whether the type can be ordered now, and otherwise why not."""
     note: str
-    """A text about the availability."""
+    """The text that explains `offer` to the visitor, such as the number of tickets left."""
     period: str
-    """A text about the end of the sale."""
+    """The text that says when the sale ends: at a deadline, or after a number of tickets."""
     has_successor: bool
     """Whether a later price step follows."""
     locked: bool
+    """Whether ordering this type requires an access code."""
     addon_to: tuple[str, ...] | None
     """For an add-on, the ticket types that it fits (empty for all). None for a ticket."""
     group: str | None
@@ -96,8 +103,11 @@ class TicketTypeView(NamedTuple):
     choice: PriceChoice | None
     """Set if buyers choose the price."""
     steps: dict[str, list[str]]
-    """This and later price steps on sale, each with the pools whose selling out ends the step."""
+    """The keys of this and the later price steps on sale. Each maps to the pools that end the step when they
+    sell out.
+    """
     is_code_applied: bool
+    """Whether ordering this type uses the visitor's access code."""
     needs_approval: bool
     admits: int
     """The number of people per ticket; 0 for a donation."""
@@ -112,7 +122,11 @@ class TicketTypeView(NamedTuple):
 
 
 class TicketTypeViewBuilder:
-    """Builds the `TicketTypeView`s of an event as a visitor with this access code sees them now."""
+    """Builds the `TicketTypeView`s of an event as one visitor sees them now.
+
+    `pools` has the free seats, `waiting` is the number of orders on the waitlist, and `applied` is the access
+    code that the visitor has entered, if any.
+    """
 
     def __init__(
         self,
@@ -131,9 +145,9 @@ class TicketTypeViewBuilder:
         self._fmt = Formatter(language, now_ms, read_later=may_attend_remotely(spec))
         self._free_by_pool = {pool.key: pool.free for pool in pools}
         self._waiting = waiting
-        self._applied_code = applied
         self._code = None if applied is None else applied.code
         self._locked = locked_ticket_types(spec)
+        # The price steps that a later step follows.
         self._predecessor_keys = {
             ticket_type.after for ticket_type in spec.ticket_types if ticket_type.after is not None
         }
@@ -147,47 +161,35 @@ class TicketTypeViewBuilder:
         ]
 
     def _is_shown(self, ticket_type: TicketType) -> bool:
-        return not ticket_type.hidden or (
-            self._applied_code is not None and self._applied_code.code.unlocks((ticket_type.key,))
-        )
+        return not ticket_type.hidden or self._is_unlocked_by_code(ticket_type)
+
+    def _is_unlocked_by_code(self, ticket_type: TicketType) -> bool:
+        return self._code is not None and self._code.unlocks((ticket_type.key,))
 
     def _view(self, ticket_type: TicketType) -> TicketTypeView:
-        text = self._text
         language = self._language
         currency = ticket_type.currency
         availability = self._availability(ticket_type)
         price_minor = price_with(self._code, ticket_type)
         full_minor = ticket_type.price_minor
         free = seats_in_scarcest_pool(self._free_by_pool, ticket_type.pools)
-        note = "" if availability is TicketTypeAvailability.NEXT else text[f"offer_{availability.value}"]
-        if availability is TicketTypeAvailability.FREE:
-            note = note.format(free=self._fmt.count(free // ticket_type.admits)) if ticket_type.admits else ""
-        elif availability is TicketTypeAvailability.LATER:
-            note = note.format(
-                time=moment_text(self._spec, (ticket_type.window or Window()).opens_ms or 0, self._fmt)
-            )
         summary = ticket_type.summary.best(language) if ticket_type.summary else self._days_text(ticket_type)
+        summary_parts = (summary, admits_text(ticket_type.admits, language), self._seating_text(ticket_type))
+        shows_full_price = price_minor != full_minor and ticket_type.minimum_minor is None
         return TicketTypeView(
             key=ticket_type.key,
             title=ticket_type.title.best(language),
-            summary=" · ".join(
-                filter(
-                    None,
-                    (summary, admits_text(ticket_type.admits, language), self._seating_text(ticket_type)),
-                )
-            ),
+            summary=" · ".join(filter(None, summary_parts)),
             price=self._price_text(ticket_type, price_minor),
             price_minor=price_minor,
             full_minor=full_minor,
-            before=self._fmt.money(full_minor, currency)
-            if price_minor != full_minor and ticket_type.minimum_minor is None
-            else "",
+            before=self._fmt.money(full_minor, currency) if shows_full_price else "",
             taxed=bool(price_minor and any(ticket_type.tax_rates_bp)),
             currency=currency,
             pools=ticket_type.pools,
             free=free,
             offer=availability,
-            note=note,
+            note=self._availability_note(ticket_type, availability, free),
             period=self._sales_period_text(ticket_type) if availability in ON_SALE else "",
             has_successor=ticket_type.key in self._predecessor_keys,
             locked=ticket_type.key in self._locked,
@@ -203,6 +205,21 @@ class TicketTypeViewBuilder:
             needs_approval=ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
             admits=ticket_type.admits,
         )
+
+    def _availability_note(
+        self, ticket_type: TicketType, availability: TicketTypeAvailability, free_seats: int
+    ) -> str:
+        if availability is TicketTypeAvailability.NEXT:
+            return ""
+        note = self._text[f"offer_{availability.value}"]
+        if availability is TicketTypeAvailability.FREE:
+            if not ticket_type.admits:  # a donation never sells out
+                return ""
+            return note.format(free=self._fmt.count(free_seats // ticket_type.admits))
+        if availability is TicketTypeAvailability.LATER:
+            opens_ms = (ticket_type.window or Window()).opens_ms or 0
+            return note.format(time=moment_text(self._spec, opens_ms, self._fmt))
+        return note
 
     def _seating_text(self, ticket_type: TicketType) -> str:
         """Return the price area, or the note that a companion seat is included and needs no ticket."""
@@ -245,9 +262,7 @@ class TicketTypeViewBuilder:
         availability = self._base_availability(ticket_type)
         if availability is TicketTypeAvailability.OVER:
             return availability
-        if ticket_type.key in self._locked and (
-            self._applied_code is None or not self._applied_code.code.unlocks((ticket_type.key,))
-        ):
+        if ticket_type.key in self._locked and not self._is_unlocked_by_code(ticket_type):
             return TicketTypeAvailability.LOCKED
         predecessor = None if ticket_type.after is None else self._spec.ticket_type(ticket_type.after)
         if predecessor is not None and any(
@@ -286,14 +301,14 @@ class TicketTypeViewBuilder:
         if window is not None and not window.contains(self._now_ms):
             early = window.opens_ms is not None and self._now_ms < window.opens_ms
             return TicketTypeAvailability.LATER if early else TicketTypeAvailability.OVER
-        if has_no_day_left(self._spec, ticket_type, self._now_ms) or has_no_slot_left(
-            self._spec, ticket_type.key, self._now_ms
-        ):
+        if has_no_day_left(self._spec, ticket_type, self._now_ms):
+            return TicketTypeAvailability.OVER
+        if has_no_slot_left(self._spec, ticket_type.key, self._now_ms):
             return TicketTypeAvailability.OVER
         # With a strict waitlist, nobody overtakes the waiting orders. Only donations need no seat.
-        if seats_in_scarcest_pool(self._free_by_pool, ticket_type.pools) >= ticket_type.admits and not (
-            ticket_type.admits and self._waiting and has_strict_waitlist(self._spec)
-        ):
+        must_queue = ticket_type.admits and self._waiting and has_strict_waitlist(self._spec)
+        free_seats = seats_in_scarcest_pool(self._free_by_pool, ticket_type.pools)
+        if free_seats >= ticket_type.admits and not must_queue:
             return TicketTypeAvailability.FREE
         if waitlist is None:
             return TicketTypeAvailability.FULL

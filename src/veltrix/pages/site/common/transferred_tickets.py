@@ -111,13 +111,12 @@ def current_events(parts: Sequence[OrderPart]) -> list[Event]:
     `parts`.
     """
     visible_ids = {part.registration.id for part in parts}
-    events = {
-        part.event.id: part.event
-        for part in parts
-        if not (
-            (account := part.registration.account) and account.rebooked and account.rebooked.to in visible_ids
-        )
-    }
+    events = {}
+    for part in parts:
+        account = part.registration.account
+        is_replaced = account and account.rebooked and account.rebooked.to in visible_ids
+        if not is_replaced:
+            events[part.event.id] = part.event
     return list(events.values())
 
 

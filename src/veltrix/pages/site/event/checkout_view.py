@@ -272,10 +272,10 @@ class Checkout:
                 ticket = keys_on_sale[0]
             if not (ticket or keys_on_sale):
                 return []
-            chosen_keys.append(
-                ticket
-                or (chosen_keys[-1] if chosen_keys and chosen_keys[-1] in keys_on_sale else keys_on_sale[0])
-            )
+            if not ticket:
+                can_repeat_previous = chosen_keys and chosen_keys[-1] in keys_on_sale
+                ticket = chosen_keys[-1] if can_repeat_previous else keys_on_sale[0]
+            chosen_keys.append(ticket)
         # A group ticket needs one entry per person, so complete any partial group.
         return chosen_keys + missing_members(self._spec, chosen_keys)
 
@@ -403,9 +403,9 @@ class Checkout:
             self._spec, [ticket_type.key] * count, self._fmt.now_ms, self._free, self._code
         )
         # There is one price per person. A group ticket's price is on its first person.
-        prices = marginal_prices(self._spec, step_keys, self.applied, self._fmt.now_ms)[
-            :: ticket_type.admits or 1
-        ]
+        prices_per_person = marginal_prices(self._spec, step_keys, self.applied, self._fmt.now_ms)
+        people_per_ticket = ticket_type.admits or 1
+        prices = prices_per_person[::people_per_ticket]
         if ticket_type.addon_to is not None:  # a waitlisted add-on costs nothing yet
             prices[ticket_type.free :] = [0] * (count - ticket_type.free)
         while len(prices) > 1 and prices[-1] == prices[-2]:
@@ -619,10 +619,8 @@ class Checkout:
         """Whether the tickets draw on several capacity pools, any of which may fill up while the order
         waits.
         """
-        return (
-            len({pool for ticket in self.page.orderable if ticket.key in self.steps for pool in ticket.pools})
-            > 1
-        )
+        pools = {pool for ticket in self.page.orderable if ticket.key in self.steps for pool in ticket.pools}
+        return len(pools) > 1
 
     @property
     def ticket_rules(self) -> dict[str, Any]:

@@ -158,7 +158,12 @@ def _view(
         caveats.append(words["limit" if proves_winners else "limit_of_order"])
     # Select the text keys of the explanation's sentences.
     list_key, limitation_key = ("fixed", "proved") if proves_winners else ("listed", "limit")
-    source_key = "given_up" if proof.given_up_at else "beacon" if proof.chain_hash else "no_beacon"
+    if proof.given_up_at:
+        source_key = "given_up"
+    elif proof.chain_hash:
+        source_key = "beacon"
+    else:
+        source_key = "no_beacon"
     sentence_keys = (
         "sealed",
         list_key,

@@ -47,9 +47,11 @@ class EmbeddedPages:
 
     async def _event_or_series(self, request: HttpRequest) -> HttpResponse:
         """Serve the event's page or, if the path names a series, the list of its occurrences."""
-        if not is_id(SERIES, series_id := request.params["event"]):
+        series_id = request.params["event"]
+        if not is_id(SERIES, series_id):
             return await self._event_pages.event(request)
-        if not (organizer := await self._lists.series.store.slugs.organizer_of(series_id)):
+        organizer = await self._lists.series.store.slugs.organizer_of(series_id)
+        if not organizer:
             raise Problem("unknown_event")
         await self._lists.allow_embedding(request, organizer)
         return await self._lists.series.page(request, organizer, series_id)

@@ -187,15 +187,17 @@ class PublicEventListPages:
             draw_texts = text["entry"]
             note = draw_texts["listed"].format(time=draw.closes) if draw.is_open else draw_texts["running"]
         schedule = describe_event_days(event.spec, fmt)
+        if event.spec.postponed_ms:
+            when = postponed_text(fmt.language)
+        elif schedule:
+            when = schedule.brief
+        else:
+            when = fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True)
         return ListedEvent(
             starts=event.spec.planned_start,
             url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
             title=page_view.title,
-            when=postponed_text(fmt.language)
-            if event.spec.postponed_ms
-            else schedule.brief
-            if schedule
-            else fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
+            when=when,
             place=event_venue(event.spec, fmt.language).title,
             note=(page_view.closed or page_view.opens or note).removesuffix("."),
             picture=branding.picture,

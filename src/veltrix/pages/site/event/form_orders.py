@@ -101,6 +101,7 @@ class FormOrders:
             raise Problem("weak_key")
         if order.values.get("form_version", "") not in ("", str(event.spec.form.version)):
             raise Problem("form_version_outdated")  # a checkbox that was not shown would count as no
+        # `has_ordered`: this browser has been to the payment page. `has_changes`: the buyer must confirm.
         has_ordered = await self._reservations.browser_order(request, event.id) is not None
         has_changes = order.has_notice or bool(changed_terms(self._pages, request, order.values, event))
         for _ in range(KEY_ATTEMPTS_MAX):
@@ -111,7 +112,9 @@ class FormOrders:
             envelope = await request.retry_policy.retry(prepare)
             if isinstance(envelope, DecidedCommand):
                 return self._pages.redirect_to_order(request, envelope)
-            if (reservation := order.reservation) and not await self._is_repeated(envelope):
+            reservation = order.reservation
+            # Release the buyer's unpaid order first, and then prepare the new order again.
+            if reservation and not await self._is_repeated(envelope):
                 if has_changes:
                     return None
                 if not await self._reservations.release(request, reservation, cached_event):
@@ -207,8 +210,9 @@ class FormOrders:
     async def _has_failed(self, command_id: str) -> bool:
         """Whether a queued order was refused, or has ended unpaid."""
         prior = await self._queries.decision(command_id)
-        # `prior[0]` is the decision, and its subject is the registration's id.
-        return prior is not None and (
-            prior[0].outcome is not Outcome.ACCEPTED
-            or has_ended_unpaid(await self._queries.registration(prior[0].subject))
-        )
+        if prior is None:
+            return False
+        decision, _ = prior
+        if decision.outcome is not Outcome.ACCEPTED:
+            return True
+        return has_ended_unpaid(await self._queries.registration(decision.subject))

@@ -99,13 +99,12 @@ def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) ->
     spec = event.spec
     venue = event_venue(event.spec, language)
     attendance = attendance_of(spec)
-    status = (
-        "Cancelled"
-        if event.status is EventStatus.CANCELLED
-        else "Postponed"
-        if spec.postponed_ms
-        else "Scheduled"
-    )
+    if event.status is EventStatus.CANCELLED:
+        status = "Cancelled"
+    elif spec.postponed_ms:
+        status = "Postponed"
+    else:
+        status = "Scheduled"
     data: dict[str, Any] = {
         "@type": "Event",
         "name": page_view.title,

@@ -107,17 +107,15 @@ class PublicSeriesOperations:
         limit = page_size(query)
         series, _ = await self._find(request)
         after = parse_cursor(query, _CURSOR_KIND, series_id, str) or ""
+        # The keys are the cursor positions, which sort by start and then by the zero-padded number.
         upcoming = {
             f"{occurrence.starts} {occurrence.number:09}": occurrence
             for occurrence in public_occurrences(series, self._clock.now_ms())
         }
         page = PublicSeriesDatePage([], None)
         for position in sorted(position for position in upcoming if position > after):
-            if (
-                view := await self._series_pages.published(
-                    upcoming[position], fresh=request.needs_strong_read
-                )
-            ) is None:
+            view = await self._series_pages.published(upcoming[position], fresh=request.needs_strong_read)
+            if view is None:
                 continue
             if len(page.items) == limit:
                 page.next_cursor = encode_cursor(_CURSOR_KIND, series_id, after)

@@ -116,11 +116,9 @@ class _PendingRegistrationSource:
             return self._decision_event()
         status = self._queue_status()
         event_id = f"{status.place_in_line}-{bool(status.location)}-{bool(status.writes_to)}"
-        return (
-            None
-            if event_id == seen
-            else (encode_sse_event("place", _encoder.encode(status)), event_id, False)
-        )
+        if event_id == seen:
+            return None
+        return encode_sse_event("place", _encoder.encode(status)), event_id, False
 
     def _queue_status(self) -> QueueStatus:
         queue_entry = self._queue_entry

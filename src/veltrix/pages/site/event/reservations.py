@@ -119,12 +119,14 @@ class Reservations:
 
     async def is_key_spent(self, cached_event: CachedEvent, key: str, values: Mapping[str, str]) -> bool:
         """Whether the key belongs to an order that has ended unpaid, or is not for the form's person."""
-        # `public_ids` derives the command id from the key. `prior` is that command's (decision, fact) pair,
-        # and the decision's subject is the order's id.
+        # `public_ids` derives the command id from the key.
         prior = await self._queries.decision(cached_event.public_ids.of(key[:_KEY_MAX_CHARS]))
-        if prior is None or prior[0].outcome is not Outcome.ACCEPTED:
+        if prior is None:
             return False
-        order = await self._queries.registration(prior[0].subject)
+        decision, _ = prior
+        if decision.outcome is not Outcome.ACCEPTED:
+            return False
+        order = await self._queries.registration(decision.subject)
         return order is not None and (
             has_ended_unpaid(order) or await self._names_another_person(values, order)
         )
@@ -145,10 +147,8 @@ class Reservations:
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
         # `access.ticket_number` is set if the link covers only one ticket instead of the whole order.
-        is_own = access.ticket_number is None and self._read_cookie(request, event.id) == (
-            order.id,
-            order.holder,
-        )
+        is_whole_order = access.ticket_number is None
+        is_own = is_whole_order and self._read_cookie(request, event.id) == (order.id, order.holder)
         if not (is_own and is_reservation(order) and event.status is EventStatus.OPEN):
             return ""
         selection = self._selection(order, event.spec, "")
@@ -169,9 +169,8 @@ class Reservations:
         changed since it was read.
         """
         check_started_ms = self._clock.now_ms()
-        if (
-            record := await self._payments.find_open_checkout(cached_event.event.organizer, order)
-        ) is not None:
+        record = await self._payments.find_open_checkout(cached_event.event.organizer, order)
+        if record is not None:
             was_open = record.value.stage is Stage.OPEN
             payment = (await self._payments.advance(record) if was_open else record).value
             # `looked_ms` is when the status was last fetched. Without a fresh status, the order may be paid.
@@ -189,15 +188,14 @@ class Reservations:
     async def _was_made_with(self, order: Registration, key: str) -> bool:
         """Return whether the order was placed with this idempotency key or one derived from it."""
         cached_event = await self._event_cache.find(order.event)
+        if not key:
+            return False
         for _ in range(KEY_ATTEMPTS_MAX):
-            prior = (
-                await self._queries.decision(cached_event.public_ids.of(key[:_KEY_MAX_CHARS]))
-                if key
-                else None
-            )
+            prior = await self._queries.decision(cached_event.public_ids.of(key[:_KEY_MAX_CHARS]))
             if prior is None:
                 return False
-            if prior[0].outcome is Outcome.ACCEPTED and prior[0].subject == order.id:
+            decision, _ = prior
+            if decision.outcome is Outcome.ACCEPTED and decision.subject == order.id:
                 return True
             key = next_idempotency_key(key)
         return False
@@ -264,16 +262,14 @@ def without_reservation(view: EventView, order: Registration) -> EventView:
     reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools
     )
-    # If the organizer has lowered the capacity, fewer seats become free than the reservation holds.
-    pools = tuple(
-        replace(
-            pool, taken=taken, free=max(pool.free, min(pool.free + reserved[pool.key], pool.capacity - taken))
-        )
-        for pool in view.pools
-        for taken in (pool.taken - reserved[pool.key],)
-    )
+    pools = []
+    for pool in view.pools:
+        taken = pool.taken - reserved[pool.key]
+        # If the organizer has lowered the capacity, fewer seats become free than the reservation holds.
+        free_after_release = min(pool.free + reserved[pool.key], pool.capacity - taken)
+        pools.append(replace(pool, taken=taken, free=max(pool.free, free_after_release)))
     own_slots = Counter(ticket.slot for ticket in order.places() if ticket.slot and ticket.has_place)
-    return replace(view, pools=pools, slots_taken=Counter(view.slots_taken) - own_slots)
+    return replace(view, pools=tuple(pools), slots_taken=Counter(view.slots_taken) - own_slots)
 
 
 def has_code(order: Registration) -> bool:

@@ -363,11 +363,9 @@ class SeriesPages:
         upcoming = upcoming_occurrences(series, now_ms)
         upcoming_numbers = {occurrence.number for occurrence in upcoming}
         for occurrence in series.dates:
-            view = (
-                None
-                if occurrence.left_out or occurrence.number in upcoming_numbers
-                else await self._load_event(occurrence)
-            )
+            if occurrence.left_out or occurrence.number in upcoming_numbers:
+                continue
+            view = await self._load_event(occurrence)
             if view is not None and view.event.status in _PUBLIC_OR_ENDED:
                 return "begun"
         state = "gone"
@@ -431,7 +429,10 @@ class SeriesPages:
             view = await self._load_event(occurrence)
             if view is not None and view.event.status in _PUBLIC_STATUSES:
                 is_free = occupancy_of(view).free and not _is_too_late_to_pay(view.event.spec, now_ms)
-                (available if is_free or not only_free else unavailable).append(view)
+                if is_free or not only_free:
+                    available.append(view)
+                else:
+                    unavailable.append(view)
             if len(available) == _NEXT_SHOWN_MAX:
                 break
         return available or unavailable

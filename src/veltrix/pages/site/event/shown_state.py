@@ -17,7 +17,8 @@ def edition(event: Event, now_ms: int) -> str:
     """Return a version string that changes when the event is edited, a sale opens or closes, or its draw
     ends.
     """
-    return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}{'d' if awaits_draw(event) else ''}"
+    draw_marker = "d" if awaits_draw(event) else ""
+    return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}{draw_marker}"
 
 
 def free_seats_display_cap(spec: EventSpec) -> int:
@@ -30,9 +31,9 @@ def shown_state(view: EventView, now_ms: int, seat_cap: int | None, *, with_seat
 
     `with_seats` includes the waitlist length and each pool's free seats, capped at `seat_cap`.
     """
-    free = (pool.free if seat_cap is None else min(pool.free, seat_cap) for pool in seats_out(view).pools)
-    parts = (
-        edition(view.event, now_ms),
-        *((view.waiting, *free) if with_seats and not awaits_draw(view.event) else ()),
-    )
+    parts: list[str | int] = [edition(view.event, now_ms)]
+    if with_seats and not awaits_draw(view.event):
+        parts.append(view.waiting)
+        pools = seats_out(view).pools
+        parts += [pool.free if seat_cap is None else min(pool.free, seat_cap) for pool in pools]
     return "".join(f"{part}," for part in parts)

@@ -1,7 +1,8 @@
-"""Validates the time slots chosen in an order form.
+"""Checks the time slots chosen in an order form, so that the checkout can show errors and a summary.
 
 A slot is a bookable time within an event: either a ticket's entry time, or the time of an add-on such as a
-workshop.
+workshop. If a slot is full and the event has a waitlist, the buyer waits instead of getting an error: with
+the whole order for an entry time, and with only the add-on otherwise.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class SlotSelection:
         self._values = values
         self._fmt = fmt
         self._text = texts(fmt.language, "pages")["slots"]
-        self._taken = Counter[str]()
+        self._people_by_slot = Counter[str]()  # how many people this order puts into each slot, by its key
         self.entry_fault = ""
         """The error message about the entry time, if any."""
         self.waits = False
@@ -44,39 +45,48 @@ class SlotSelection:
         self.granted: list[list[Slot]] = [[] for _ in tickets]
         """For each ticket, the slots of its add-ons that have room."""
         self.lines = Counter[tuple[str, bool]]()
-        """The entry times and the waitlisted slots: a count for each (label, whether waitlisted)."""
+        """The lines of the order summary: a quantity for each (slot label, whether waitlisted).
+
+        Each entry time is listed once. An add-on's slot is listed only if it is waitlisted.
+        """
         types_with_slots = self._spec.timed_ticket_types
-        # An event without time slots has nothing to check.
-        for index, type_key in enumerate(tickets if types_with_slots else ()):
-            if type_key in types_with_slots:
-                self._add_entry(type_key)
-            self._add_addons(index, type_key, needs_addon_slot=type_key not in types_with_slots)
-        for key, people in self._taken.items():
-            if (slot := find_slot(self._spec, key)) and people < slot.row.min_people:
+        if not types_with_slots:
+            return
+        for index, type_key in enumerate(tickets):
+            has_entry_time = type_key in types_with_slots
+            if has_entry_time:
+                self._check_entry_time(type_key)
+            self._check_addons(index, type_key, needs_addon_slot=not has_entry_time)
+        self._check_minimum_group_sizes()
+
+    def _check_minimum_group_sizes(self) -> None:
+        for key, people in self._people_by_slot.items():
+            slot = find_slot(self._spec, key)
+            if slot and people < slot.row.min_people:
                 self.entry_fault = self._text["too_small"].format(least=slot.row.min_people)
 
-    def _take(self, slot: Slot) -> bool:
+    def _add_person(self, slot: Slot) -> bool:
         """Count one more use of the slot by this order, and return whether the slot has room for it."""
-        self._taken[slot.key] += 1
-        return self._taken[slot.key] <= self._view.free_in(slot)
+        self._people_by_slot[slot.key] += 1
+        return self._people_by_slot[slot.key] <= self._view.free_in(slot)
 
-    def _add_entry(self, type_key: str) -> None:
+    def _check_entry_time(self, type_key: str) -> None:
         slot = entry_slot(self._values, type_key, self._spec)
         if slot is None or not slot.is_on_sale(self._fmt.now_ms):
             self.entry_fault = self._text["choose_time"]
             return
-        self.fields[entry_fields(self._spec)[slot.row.key]] = slot.key
+        field_name = entry_fields(self._spec)[slot.row.key]
+        self.fields[field_name] = slot.key
         self.lines[slot_label(self._spec, slot, self._fmt), False] = 1
-        if self._take(slot):
+        if self._add_person(slot):
             return
-        is_too_large = self._taken[slot.key] > slot.capacity
-        self.waits = self._spec.waitlist is not None and not is_too_large
+        exceeds_capacity = self._people_by_slot[slot.key] > slot.capacity
+        self.waits = self._spec.waitlist is not None and not exceeds_capacity
         if not self.waits:
-            self.entry_fault = self._text["too_large" if is_too_large else "too_few"].format(
-                most=slot.capacity
-            )
+            message = self._text["too_large" if exceeds_capacity else "too_few"]
+            self.entry_fault = message.format(most=slot.capacity)
 
-    def _add_addons(self, index: int, type_key: str, *, needs_addon_slot: bool) -> None:
+    def _check_addons(self, index: int, type_key: str, *, needs_addon_slot: bool) -> None:
         spec = self._spec
         text = self._text
         ticket_type = self._spec.ticket_type(type_key)
@@ -94,11 +104,12 @@ class SlotSelection:
             is_on_sale = slot.is_on_sale(self._fmt.now_ms)
             if other := clashing_slot(slot, slots[:position]):
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
-            has_room = is_on_sale and self._take(slot)
+            has_room = is_on_sale and self._add_person(slot)
             may_wait = is_on_sale and spec.waitlist is not None
             # Nobody is waitlisted without a warning. Either the form showed the slot as full, so that its
             # value has the suffix, or part of the group fits, and the summary shows who has to wait.
-            was_warned = slot.key + WAITLIST_SUFFIX in self._values.values() or self._view.free_in(slot) > 0
+            was_shown_as_full = slot.key + WAITLIST_SUFFIX in self._values.values()
+            was_warned = was_shown_as_full or self._view.free_in(slot) > 0
             if has_room:
                 self.granted[index].append(slot)
             elif not (may_wait and was_warned):

@@ -120,17 +120,14 @@ class AddedQuestions:
             return None, replace(form, questions=tuple(ticket_questions(form, [command.ticket_type])))
         # An add-on's answers belong to its ticket.
         ticket_or_addon = active_ticket(order, command.ticket_number)
-        ticket = (
-            active_ticket(order, ticket_or_addon.addon.ticket)
-            if ticket_or_addon and ticket_or_addon.addon
-            else ticket_or_addon
-        )
+        ticket = ticket_or_addon
+        if ticket_or_addon and ticket_or_addon.addon:
+            ticket = active_ticket(order, ticket_or_addon.addon.ticket)
         if ticket_or_addon is None or ticket is None or ticket_or_addon.ticket_type == command.ticket_type:
             return None, Form()
         (personal_data,) = await decrypt_registrations(self._vault, [order])
-        answers = {number: answer_set for number, _, answer_set in answer_sets(order, personal_data)}.get(
-            ticket.number, {}
-        )
+        answers_by_ticket = {number: answers for number, _, answers in answer_sets(order, personal_data)}
+        answers = answers_by_ticket.get(ticket.number, {})
         questions: dict[str, Question] = {}
         for question in ticket_questions(form, [command.ticket_type]):
             condition = question.only_if

@@ -61,14 +61,15 @@ class BouncedAttendeesSection:
         if not guest_numbers or access.ticket_number is not None or not can_change(registration, event):
             return []
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
-        return [
-            BouncedAttendee(number, person.name, person.email, suggest_email_correction(person.email) or "")
-            for number, person in personal_data.tickets.items()
-            if number in guest_numbers
-            and person is not None
-            and await self._deliverability.delivery_problem(event.organizer, person.email)
-            is DeliveryProblem.RETURNED
-        ]
+        bounced = []
+        for number, person in personal_data.tickets.items():
+            if number not in guest_numbers or person is None:
+                continue
+            problem = await self._deliverability.delivery_problem(event.organizer, person.email)
+            if problem is DeliveryProblem.RETURNED:
+                suggestion = suggest_email_correction(person.email) or ""
+                bounced.append(BouncedAttendee(number, person.name, person.email, suggestion))
+        return bounced
 
 
 class AttendeeBouncePages:
@@ -94,9 +95,8 @@ class AttendeeBouncePages:
         email = values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
             identity = self._pages.request(access, "friend", values)
-            if number not in [
-                attendee.number for attendee in await self._bounces.bounced_attendees(request, access)
-            ]:
+            bounced = await self._bounces.bounced_attendees(request, access)
+            if number not in [attendee.number for attendee in bounced]:
                 if await self._attendee_has_address(access, number, email):  # the form was sent twice
                     return self._pages.redirect(request, f"/r/{access.link}", _DONE_QUERY)
                 raise Problem(Refusal.UNKNOWN_TICKET.value)

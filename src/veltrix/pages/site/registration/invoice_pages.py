@@ -144,12 +144,12 @@ def _text_fields(form: BuyerForm, invoice_texts: InvoiceTexts | None) -> list[st
 
     `leitweg_id` is the routing id of a German public authority in the XRechnung e-invoice format.
     """
-    fields = ["name", *ADDRESS_FIELDS, "region", *(() if form.receipts else ("vat_id", "order"))]
-    return (
-        [*fields, "leitweg_id"]
-        if form.xrechnung or (invoice_texts and invoice_texts.buyer.leitweg_id)
-        else fields
-    )
+    fields = ["name", *ADDRESS_FIELDS, "region"]
+    if not form.receipts:
+        fields += ["vat_id", "order"]
+    if form.xrechnung or (invoice_texts and invoice_texts.buyer.leitweg_id):
+        fields.append("leitweg_id")
+    return fields
 
 
 def _fully_credited(documents: Iterable[Invoice]) -> set[str]:

@@ -174,10 +174,9 @@ class MailPreferencePages:
         problems=(*REGISTRATION_READ_ERRORS, "person_erased", "organizers_only"),
     )
     async def change(self, request: HttpRequest, body: Preferences) -> Preferences:
-        unknown = [name for name in body.categories if name not in CATEGORIES]
-        if unknown:
+        if any(name not in CATEGORIES for name in body.categories):
             expected = {"expected": ", ".join(CATEGORIES)}
-            raise invalid_body(*(FieldFault("/categories", "wrong_value", expected) for _ in unknown[:1]))
+            raise invalid_body(FieldFault("/categories", "wrong_value", expected))
         access = await self._registrations.resolve(request)
         organizer, email_hashes = await self._recipient_from_link(access)
         for category, subscribed in body.categories.items():
@@ -282,6 +281,8 @@ class MailPreferencePages:
             if suppression.reason is not Reason.UNSUBSCRIBE
         }
         suppressed_categories = {suppression.category for suppression in suppressions}
+        is_invitation_link = request.params.get("category") == INVITATIONS
+        shown_categories = (INVITATIONS,) if is_invitation_link else CATEGORIES
         return self._pages.page(
             request,
             "mail_preferences.html",
@@ -296,9 +297,7 @@ class MailPreferencePages:
                     "on": category not in suppressed_categories,
                     "fixed": category in locked_categories,
                 }
-                for category in (
-                    (INVITATIONS,) if request.params.get("category") == INVITATIONS else CATEGORIES
-                )
+                for category in shown_categories
             ],
         )
 

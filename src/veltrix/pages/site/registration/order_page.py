@@ -279,7 +279,8 @@ class OrderPageBuilder:
 
     def _card_labels(self, members: list[TicketView]) -> tuple[str, str]:
         """Return what a card's people have bought, such as "Cabin · 4 x Towel", and their reserved seats."""
-        order, (first, *others) = self._access.registration, members
+        order = self._access.registration
+        first, *others = members
         titles = Counter(
             [first.title, *(other.title for other in others if not order.item(other.number).part_of)]
         )
@@ -381,7 +382,11 @@ class OrderPageBuilder:
         if self._active_dates:  # a payment request already says that it covers all dates
             return self._active_dates.date_count if self._booking.total and request is None else 0
         payment = self._view.payment
-        return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
+        if payment is None:
+            return 0
+        if payment.dates:
+            return len(payment.dates)
+        return 1 if self._booking and payment.summary else 0
 
     def _cancellation_title(self) -> str:
         if self._view.status in _WITHDRAW_TEXTS and self._access.ticket_number is None:

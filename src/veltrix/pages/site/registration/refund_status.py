@@ -46,11 +46,14 @@ class RefundStatus:
         if not has_payments(event, access.registration):
             return amounts
         for line in statement_of(event, access.registration).payments:
-            # This loop runs once for an online payment of which money is left, and otherwise not at all.
-            for payment in await self._online_payments(event.organizer, [line] if line.held_minor else []):
+            if not line.held_minor:
+                continue
+            # The list has one record for an online payment, and none for other payments.
+            for payment in await self._online_payments(event.organizer, [line]):
                 amounts[line.payment.id] = payment.withdrawn_minor
-        for dispute in account.disputes if account else ():
-            amounts[dispute.payment] -= dispute.offset_minor
+        if account:
+            for dispute in account.disputes:
+                amounts[dispute.payment] -= dispute.offset_minor
         # Unary plus drops the entries that are not positive.
         return +amounts
 

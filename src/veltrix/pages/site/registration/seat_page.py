@@ -92,9 +92,8 @@ class SeatChoicePages:
 def _chosen_seats(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
     """Return the seat key for each ticket number: the seat chosen in the form, or else the current seat."""
     hall = hall_of(access.cached_event.event.spec)
-    return {
-        number: requested
-        if hall and (requested := values.get(f"spot.{number}", "")) in hall.seats
-        else current
-        for number, current in access.registration.reserved_seats().items()
-    }
+    seats = {}
+    for number, current in access.registration.reserved_seats().items():
+        requested = values.get(f"spot.{number}", "")
+        seats[number] = requested if hall and requested in hall.seats else current
+    return seats

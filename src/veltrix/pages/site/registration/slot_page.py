@@ -91,9 +91,8 @@ def order_schedule(
     spec, order = event.spec, access.registration
     text = texts(fmt.language, "pages")
     # Add-ons with the same `group` are alternatives, such as menus, and can be swapped for each other.
-    if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.ticket_types)) or not can_change(
-        order, event
-    ):
+    has_choices = spec.slot_rows or any(ticket_type.group for ticket_type in spec.ticket_types)
+    if not has_choices or not can_change(order, event):
         return []
     items_by_number = {ticket.number: ticket for ticket in order.places(with_ended=True)}
     may_change = access.ticket_number is None  # a link to a single ticket cannot change the order

@@ -102,14 +102,16 @@ class TicketTransferPages:
             title=view.title, url=offer.url
         )
         subject_line = text["offer_subject_waits" if waitlisted else "offer_subject"].format(title=view.title)
+        if len(access.registration.tickets()) > 1 and access.ticket_number is None:
+            title = text["pass_on_title"].format(number=access.registration.place_of(number))
+        else:
+            title = text["give_present" if event.spec.sells_passes else "pass_on_one"]
         return self._pages.page(
             request,
             "offer_made.html",
             event=view,
             link=access.link,
-            title=text["pass_on_title"].format(number=access.registration.place_of(number))
-            if len(access.registration.tickets()) > 1 and access.ticket_number is None
-            else text["give_present" if event.spec.sells_passes else "pass_on_one"],
+            title=title,
             url=offer.url,
             message=message,
             mail=f"mailto:?subject={quote(subject_line)}&body={quote(message)}",

@@ -123,7 +123,9 @@ class Basket(Checkout):
         super().__init__(view, page_view, values, applied, fmt, is_new_code=is_new_code)
         self._offers, self.is_course = offers, is_course
         self.dates = [self._checkout_of(offer) for offer in chosen]
-        for date in sorted(self.dates, key=lambda date: _date_order(date.view.event))[1:]:
+        # A donation is ordered only with the earliest date.
+        later_dates = sorted(self.dates, key=lambda date: _date_order(date.view.event))[1:]
+        for date in later_dates:
             date.quote = Quote([line for line in date.quote.lines if not line.ticket_type.is_donation])
         steps_by_date = [date.steps for date in self.dates if self._sells_chosen_tickets(date)]
         # For each ticket, the form uses the latest price step (the one with the fewest successors) that
@@ -133,12 +135,9 @@ class Basket(Checkout):
             for steps in zip(self.steps, *steps_by_date, strict=True)
         ]
         # Report time slot errors of single dates only if the selection as a whole has none.
-        self.slots.faults += [
-            self._prefix_with_date(date, fault)
-            for date in self.dates
-            for fault in date.slots.faults
-            if not self.slots.faults
-        ]
+        if not self.slots.faults:
+            for date in self.dates:
+                self.slots.faults += [self._prefix_with_date(date, fault) for fault in date.slots.faults]
 
     def _checkout_of(self, offer: DateOffer) -> Checkout:
         """Price the selection for one date, without the add-ons that this date does not sell."""

@@ -114,12 +114,16 @@ def _expired_occurrences(
     current: Registration, occurrences: Sequence[BookedOccurrence], fmt: Formatter
 ) -> list[str]:
     """Return the start times of the expired occurrences, if they include `current` and at least one other."""
+    if current.status is not RegistrationStatus.EXPIRED:
+        return []
     expired = [
         occurrence
         for occurrence in occurrences
-        if occurrence.registration.status is current.status is RegistrationStatus.EXPIRED
+        if occurrence.registration.status is RegistrationStatus.EXPIRED
     ]
-    return [_ticket_start(occurrence, fmt) for occurrence in expired if len(expired) > 1]
+    if len(expired) <= 1:
+        return []
+    return [_ticket_start(occurrence, fmt) for occurrence in expired]
 
 
 class BookingSection:

@@ -63,9 +63,8 @@ async def date_choice(
     )
     by_day: dict[int, list[OfferedDate]] = {}
     for view in views:
-        by_day.setdefault(int(view.event.spec.planned_start[8:10]), []).append(
-            _offered(view, registration, fmt)
-        )
+        day_of_month = int(view.event.spec.planned_start[8:10])  # DD of YYYY-MM-DD
+        by_day.setdefault(day_of_month, []).append(_offered(view, registration, fmt))
     return DateChoice(
         month,
         month_calendar(month, await rebookings.months(event), fmt),

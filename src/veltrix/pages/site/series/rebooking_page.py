@@ -122,9 +122,9 @@ class RebookingSections:
         registration = access.registration
         words = texts(self._pages.language(request), "pages")
         uses_pass = registration.visit is not UNSET
-        if not (registration.is_test_mode or uses_pass) or not await self._rebookings.series_if_allowed(
-            registration, access.cached_event.event
-        ):
+        if not (registration.is_test_mode or uses_pass):
+            return ""
+        if not await self._rebookings.series_if_allowed(registration, access.cached_event.event):
             return ""
         if not uses_pass:
             return str(words["date_test_mode"])

@@ -54,11 +54,11 @@ def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter)
     if next_day or days == fmt.day(starts_ms, zone):
         words = fmt.when(starts_ms, zone, short=True)
         return TicketValidity(local_day(starts_ms, zone).isoformat(), fmt.time(starts_ms, zone), words)
-    opening_days: set[date | None] = {
-        None if check_in_list.window is None or check_in_list.window.opens_ms is None
-        else local_day(check_in_list.window.opens_ms, zone)
-        for check_in_list in spec.check_in_lists if check_in_list.admits(type_keys)
-    }  # fmt: skip
+    opening_days: set[date | None] = set()  # None stands for a list without an opening time
+    for check_in_list in spec.check_in_lists:
+        if check_in_list.admits(type_keys):
+            opens_ms = None if check_in_list.window is None else check_in_list.window.opens_ms
+            opening_days.add(None if opens_ms is None else local_day(opens_ms, zone))
     day = opening_days.pop() if len(opening_days) == 1 else None
     if day is None:
         return TicketValidity("", "", days)

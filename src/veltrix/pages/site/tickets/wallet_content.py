@@ -36,7 +36,11 @@ def pass_content(
     schedule = party_schedule(event.spec, registration, [ticket.number])
     spec = as_scheduled(extended_to_last_slot(event.spec), schedule)
     day = spec.current_day(now_ms)
-    starts_ms = spec.planned_start_ms() if day is None else day.planned_start_ms(spec.time_zone)
+    if day is None:
+        starts_ms, day_ends_at = spec.planned_start_ms(), ""
+    else:
+        starts_ms = day.planned_start_ms(spec.time_zone)
+        day_ends_at = format_iso_local(day.planned_end_ms(spec.time_zone), spec.time_zone)
     content = WalletPassContent(
         registration=registration.id,
         ticket_number=ticket.number,
@@ -53,9 +57,7 @@ def pass_content(
         ticket_code=ticket.ticket_code,
         colour=branding.colour,
         language=language,
-        day_ends_at=""
-        if day is None
-        else format_iso_local(day.planned_end_ms(spec.time_zone), spec.time_zone),
+        day_ends_at=day_ends_at,
         change=_last_change(event, schedule, language),
         schedule=" ".join(entry.period.key for entry in schedule) if event.spec.has_own_schedules else "",
     )
@@ -67,7 +69,10 @@ def _last_change(event: Event, schedule: Sequence[ScheduleEntry], language: str)
 
     The text must not vary with the current time, because phones notify the user whenever it changes.
     """
-    if not event.changes or not (last := event.changes[-1]).had_registrations:
+    if not event.changes:
+        return ""
+    last = event.changes[-1]
+    if not last.had_registrations:
         return ""
     fmt = Formatter(language, last.at_ms, read_later=True)
     text = change_text(

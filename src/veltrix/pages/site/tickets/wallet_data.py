@@ -31,13 +31,16 @@ class WalletData(PersonalDataStore):
 
     async def _devices(self, event_data: SubjectEventData) -> list[KeptWalletDevice]:
         serials = _wallet_pass_serials(event_data)
-        return [
-            KeptWalletDevice(serial.registration, serial.ticket_number, device, push_token)
-            for registration in sorted({own_serial.registration for own_serial in serials})
-            for serial, phones in (await self._wallets.phones_of(registration)).items()
-            if serial in serials
-            for device, push_token in phones.items()
-        ]
+        devices = []
+        for registration in sorted({serial.registration for serial in serials}):
+            phones_by_serial = await self._wallets.phones_of(registration)
+            for serial, phones in phones_by_serial.items():
+                if serial in serials:
+                    devices += [
+                        KeptWalletDevice(serial.registration, serial.ticket_number, device, push_token)
+                        for device, push_token in phones.items()
+                    ]
+        return devices
 
 
 def _wallet_pass_serials(event_data: SubjectEventData) -> set[WalletPassSerial]:

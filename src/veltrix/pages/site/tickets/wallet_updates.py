@@ -188,9 +188,8 @@ class WalletUpdates:
             return value
 
         def with_pass(value: WalletDeviceRecord | None) -> WalletDeviceRecord:
-            other_serials = [
-                other_serial for other_serial in (value.passes if value else []) if other_serial != serial
-            ]
+            stored_serials = value.passes if value else []
+            other_serials = [stored for stored in stored_serials if stored != serial]
             return WalletDeviceRecord([*other_serials, serial][-limits.PASSES_PER_PHONE_MAX :])
 
         await self._upsert_pass(serial, with_phone, content)

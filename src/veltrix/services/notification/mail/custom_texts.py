@@ -323,7 +323,8 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
 
     They cover each registration status, buyers and their guests (`single`), with and without optional values.
     """
-    for status in (kind.spec.status,) if kind.spec.status else _SAMPLE_STATUSES:
+    statuses = (kind.spec.status,) if kind.spec.status else _SAMPLE_STATUSES
+    for status in statuses:
         for single in (False, True):
             for has_optional_values in (True, False):
                 yield {

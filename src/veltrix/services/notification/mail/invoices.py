@@ -28,17 +28,19 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     kind = NoticeKind(data.notice.kind)
     # The mail was caused by a fact, and not by a change of the event itself.
     announces_order_change = kind.spec.source is Source.FACT and data.fact.event_after is None
-    attached = [
-        invoice for invoice in invoices if invoice.version == registration.version and announces_order_change
-    ]
+    attached = []
+    if announces_order_change:
+        attached = [invoice for invoice in invoices if invoice.version == registration.version]
     is_payment_reminder = shows_balance and registration.payment_state() is PaymentState.DUE
     if kind.spec.with_invoice or is_payment_reminder:
         for invoice in open_invoices(registration, order):
             if invoice not in attached:
-                attached += [
+                cancellations = [
                     note
                     for note in invoices
                     if note.cancels and note.about == invoice.about and note not in attached
-                ][-1:]
+                ]
+                if cancellations:
+                    attached.append(cancellations[-1])
                 attached.append(invoice)
     return attached

@@ -84,14 +84,16 @@ class MailSender:
         contents = [loaded.get(notice.id, requeue) for notice in notices]
         hashes_per_notice = list(map(self._address_hashes, notices, contents))
         suppression_reasons = await self._suppression_reasons(notices, contents, hashes_per_notice)
-        return [
-            partial(NoMessage, NoticeStatus.SUPPRESSED, reason)
-            if reason is not None
-            else partial(self._build_message, content, account, address_hashes[0] if address_hashes else "")
-            for content, account, address_hashes, reason in zip(
-                contents, accounts, hashes_per_notice, suppression_reasons, strict=True
-            )
-        ]
+        builders: list[Callable[[], PreparedMessage | NoMessage]] = []
+        for content, account, address_hashes, reason in zip(
+            contents, accounts, hashes_per_notice, suppression_reasons, strict=True
+        ):
+            if reason is not None:
+                builders.append(partial(NoMessage, NoticeStatus.SUPPRESSED, reason))
+            else:
+                address_hash = address_hashes[0] if address_hashes else ""
+                builders.append(partial(self._build_message, content, account, address_hash))
+        return builders
 
     def holds_unknown(self, target: str) -> bool:
         """Return whether mails with an unknown outcome wait for an operator.
@@ -112,12 +114,14 @@ class MailSender:
         await self.renderer.messages.prepare(notices)
         await self.renderer.brandings.prepare(notices)
         loaded = iter(await self.data_loader.load(to_render))
-        return {
-            claim.notice.id: await self._decrypt_direct_mail(claim.notice)
-            if claim.notice.is_direct
-            else next(loaded)
-            for claim in claimed
-        }
+        contents: dict[str, _Content] = {}
+        for claim in claimed:
+            notice = claim.notice
+            if notice.is_direct:
+                contents[notice.id] = await self._decrypt_direct_mail(notice)
+            else:
+                contents[notice.id] = next(loaded)
+        return contents
 
     async def _decrypt_direct_mail(self, notice: Notice) -> Mail | NoMessage:
         return await open_direct_mail(

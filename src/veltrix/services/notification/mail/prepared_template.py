@@ -483,12 +483,14 @@ class PreparedTemplate:
         """
         if self.invite is None or self._day is not None or len(self._recipient_days) <= 1:
             return ""
-        action = "remove" if self.layout.method == CANCEL else "add" if self.layout.codes else "update"
-        return (
-            f"{action}_files"
-            if len(self._recipient_days) <= limits.MAIL_INVITATIONS_MAX
-            else f"{action}_list"
-        )
+        if self.layout.method == CANCEL:
+            action = "remove"
+        elif self.layout.codes:
+            action = "add"
+        else:
+            action = "update"
+        has_file_per_day = len(self._recipient_days) <= limits.MAIL_INVITATIONS_MAX
+        return f"{action}_files" if has_file_per_day else f"{action}_list"
 
     def refund_terms(self, registration: Registration, balance: Balance, now_ms: int) -> str:
         """Return the refund terms to show.

@@ -35,9 +35,9 @@ def with_day(variant: Variant, data: NoticeData) -> Variant:
     if day is None:
         return variant
     day_after_move = day_of(fact, fact.event_after.spec) if fact.event_after else None
-    moved_from = (
-        day_after_move.moved_from if day_after_move and variant.kind is NoticeKind.DAY_MOVED else None
-    )
+    moved_from = None
+    if day_after_move and variant.kind is NoticeKind.DAY_MOVED:
+        moved_from = day_after_move.moved_from
     return variant._replace(
         day=day.key, moved_from=moved_from or "", is_price_reduced=fact.reason == DAY_REFUND
     )
