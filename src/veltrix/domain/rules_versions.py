@@ -106,6 +106,7 @@ class Since:
     STORED_VAT: Final = 15  # no process loses an event's VAT history
     LIST_COLUMNS: Final = 15  # a printed list can have several answers
     PRESENTATIONS: Final = 15  # every process limits who gets the join link and keeps presentation images
+    REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -143,6 +144,8 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "paid_by": 12,
         "transferred": Since.REBOOKING_KEEPS_HOLDERS,
         "device": 12,
+        "referral": Since.REFERRALS,
+        "first_sold_ms": Since.REFERRALS,
     },
     TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13},
     Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
@@ -237,6 +240,7 @@ class Fix(Enum):
     ONE_NOTICE = 15, "one mail when several tickets of an order are cancelled or moved"
     PASSES_OUTLAST_BREAKS = 15, "sales of passes that resume with new dates"
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
+    TRANSFER_KEEPS_SALE_DATE = 16, "transferred tickets that keep their date of sale"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

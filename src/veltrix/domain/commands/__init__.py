@@ -229,6 +229,10 @@ class Register(Struct):
     """Lets an organizer register somebody while the sale is closed, such as a buyer lost in a restore."""
     transferred: tuple[int, ...] | UnsetType = UNSET
     """In a rebooking, the indexes of the `guests` who received their ticket by a ticket transfer."""
+    referral: str | UnsetType = UNSET
+    """The label of the link that brought the buyer."""
+    first_sold_ms: int | UnsetType = UNSET
+    """In a rebooking, the date of sale of the old registration."""
 
 
 class Approve(Struct, frozen=True):

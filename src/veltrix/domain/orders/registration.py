@@ -289,6 +289,22 @@ class Registration(OrderItems, Struct):
     """The entry in the event's draw, if the registration was made before the draw finished."""
     donor_invitation: int | UnsetType = UNSET
     """The invitation of somebody who only donated. It is accepted if they add a ticket."""
+    referral: str | UnsetType = UNSET
+    """The label of the link that brought the buyer. No rule reads it (since rules 16)."""
+    first_sold_ms: int | UnsetType = UNSET
+    """`sold_ms` of the registration from which the tickets were transferred or rebooked (since rules 16)."""
+
+    @property
+    def sold_ms(self) -> int:
+        """The date of sale in reports, which transfers and changes of date keep.
+
+        Before rules 16, only the transfer of a ticket with payment terms kept it.
+        """
+        if self.first_sold_ms is not UNSET:
+            return self.first_sold_ms
+        if self.payment is not UNSET and self.payment.bought_ms is not UNSET:
+            return self.payment.bought_ms
+        return self.decided_ms
 
     @property
     def has_fixed_address(self) -> bool:
@@ -530,6 +546,8 @@ class Registration(OrderItems, Struct):
             self.approved,
             self.entry,
             self.donor_invitation,
+            self.referral,
+            self.first_sold_ms,
         )
 
 

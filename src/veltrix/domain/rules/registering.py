@@ -368,6 +368,8 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     spec = context.event.spec
     registration = _new_registration(context, body, status, _build_tickets(context, body))
     registration.visit = body.visit
+    registration.referral = body.referral
+    registration.first_sold_ms = body.first_sold_ms
     if body.invitation is UNSET:
         registration.origin = body.origin
     elif only_donates(context, body):

@@ -212,6 +212,8 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         from_booking=registration.booking or registration.from_booking,
         origin=registration.origin,
         visit=registration.visit if context.has(Fix.TRANSFER_KEEPS_VISIT) else UNSET,
+        referral=registration.referral,
+        first_sold_ms=registration.sold_ms if context.has(Fix.TRANSFER_KEEPS_SALE_DATE) else UNSET,
     )
     # A registration with this id may have been lost in a restore, so skip the holder versions it used.
     received.holder, received.holder_skips = next_holder(

@@ -23,6 +23,7 @@ from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.events.event import Event, EventSpec, Form
 from veltrix.domain.money.pricing import ordered_prices_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
+from veltrix.domain.orders.referrals import clean_referral
 from veltrix.domain.orders.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules_versions import Since
@@ -331,6 +332,9 @@ class RegisterHandler:
         locale = body.contact.locale or preferred_locale(
             request.headers.get(b"accept-language"), event.spec.title
         )
+        referral = body.referral
+        if referral is not UNSET:  # a retry that came through another link is still the same request
+            body = msgspec.structs.replace(body, referral=UNSET)
         try:
             envelope = await self.build_envelope(
                 identity, cached_event, body, source, locale, quiet=body.mail is False
@@ -342,6 +346,8 @@ class RegisterHandler:
             return decided
         await self.limit_total(cached_event, envelope, shown_total_minor)
         await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
+        if referral:
+            self.add_referral(cached_event, envelope, referral)
         self._demand.add(event.id, [ticket.ticket_type for ticket in body.tickets])
         return envelope
 
@@ -377,6 +383,12 @@ class RegisterHandler:
     ) -> None:
         """Subject the registration to the event's limit on unpaid tickets."""
         await self._submitter.origins.add_to(envelope, request, cached_event, email)
+
+    def add_referral(self, cached_event: CachedEvent, envelope: Envelope, text: str) -> None:
+        """Give the order its referral. Under older rules it is left out, because it must not cost a sale."""
+        if self._submitter.gateway.progress[cached_event.partition].rules_version >= Since.REFERRALS:
+            assert isinstance(envelope.body, Register)
+            envelope.body.referral = clean_referral(text) or UNSET
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody

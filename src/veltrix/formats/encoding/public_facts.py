@@ -115,6 +115,7 @@ class PublicRegistration(msgspec.Struct):
     booked_with: str | UnsetType = UNSET
     test_mode: bool | UnsetType = msgspec.field(default=UNSET, name="practice")
     entry: PublicEntry | UnsetType = UNSET
+    referral: str | UnsetType = UNSET
 
 
 class PublicDay(msgspec.Struct):
@@ -274,6 +275,7 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         UNSET if registration.visit is UNSET else registration.visit.pass_id,
         registration.is_test_mode or UNSET,
         UNSET if entry is UNSET else PublicEntry(entry_id(registration.id), entry.listed, entry.place),
+        registration.referral,
     )
 
 

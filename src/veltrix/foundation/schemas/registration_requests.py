@@ -168,6 +168,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     paid: bool | UnsetType = UNSET
     mail: bool | UnsetType = UNSET
     while_closed: bool | UnsetType = UNSET
+    referral: str | UnsetType | None = UNSET
 
 
 def check_register(body: RegisterBody, private_domains: Collection[str] = ()) -> tuple[str, list[FieldFault]]:

@@ -242,6 +242,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     needs_mail_code: bool | UnsetType = UNSET
     entry: EntryOut | UnsetType = UNSET
     overdue_since: str | UnsetType = UNSET
+    referral: str | UnsetType = UNSET
 
 
 class FormerHolderOut(msgspec.Struct):
@@ -586,6 +587,7 @@ def add_details(
         body.booked_with = registration.visit.pass_id
     body.changed_at = format_timestamp(registration.changed_ms)
     body.source = registration.source.value
+    body.referral = registration.referral
     body.external_ref = registration.external_ref
     for ticket_body, ticket in zip(body.items, registration.items, strict=True):
         ticket_body.checked_in_at = (

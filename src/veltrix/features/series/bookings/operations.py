@@ -95,6 +95,7 @@ class BookingBody(msgspec.Struct, forbid_unknown_fields=True):
     payment: PaymentMethod | UnsetType = UNSET
     invoice: Buyer | UnsetType = UNSET
     same_seats: bool | UnsetType = msgspec.field(default=UNSET, name="same_spots")
+    referral: str | UnsetType | None = UNSET
 
 
 class DateOut(msgspec.Struct):
@@ -186,7 +187,7 @@ class BookingOperations:
         body.
         """
         hashes = (await self._event_cache.find(body.dates[0].event)).hashes
-        if booking.request and booking.request != hashes.request(canonical_json(body)):
+        if booking.request and booking.request != hashes.request(_compared_part(body)):
             raise Problem("key_reused")
 
     async def create_booking(
@@ -241,7 +242,7 @@ class BookingOperations:
         coordinator = self._coordinator
         organizer = cached_events[0].event.organizer
         booking_id = _booking_id(organizer, identity)
-        request_hash = cached_events[0].hashes.request(canonical_json(body))
+        request_hash = cached_events[0].hashes.request(_compared_part(body))
         record = await coordinator.records.get(organizer, booking_id)
         if record is None:
             await self._admit(request, cached_events, body)
@@ -476,6 +477,8 @@ class BookingOperations:
         if occurrence.max_total_minor is not UNSET:
             await self._register.limit_total(cached, envelope, occurrence.max_total_minor)
         await self._register.limit_unpaid(request, cached, envelope, body.contact.email)
+        if body.referral:
+            self._register.add_referral(cached, envelope, body.referral)
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             # A course is confirmed without waiting for its bank transfer.
             envelope.body.course = True
@@ -549,3 +552,8 @@ def _payment_method(
     if spec.payment.at_door:
         return PaymentMethod.AT_DOOR
     return PaymentMethod.TRANSFER if offers_transfer(spec, now_ms) else UNSET
+
+
+def _compared_part(body: BookingBody) -> bytes:
+    """What a retry must repeat. It may have come through another link."""
+    return canonical_json(replace(body, referral=UNSET))

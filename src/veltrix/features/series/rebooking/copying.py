@@ -80,6 +80,8 @@ class RegistrationCopier:
         transferred = tuple(index for index, ticket in enumerate(tickets) if ticket.is_transferred)
         if await self._submitter.gateway.has_rules(target.partition, Since.REBOOKING_KEEPS_HOLDERS):
             command.transferred = transferred or UNSET
+        if await self._submitter.gateway.has_rules(target.partition, Since.REFERRALS):
+            command.referral, command.first_sold_ms = old.referral, old.sold_ms
         return command
 
     async def _encrypt(self, person: Person, target: CachedEvent, command_id: str) -> Guest:

@@ -60,7 +60,8 @@ def _fields_except(struct_type: type, names: str) -> Callable[[Any], object]:
 # between similar orders, or `_order_shape` adds them in a normalized form.
 _order_key: Final = _fields_except(
     Registration,
-    "id arrival person payload items decided_ms changed_ms hold_deadline_ms account origin external_ref",
+    "id arrival person payload items decided_ms changed_ms hold_deadline_ms account origin external_ref "
+    "referral first_sold_ms",
 )
 _ticket_key: Final = _fields_except(Ticket, "number addon seat wished_seat")
 _addon_key: Final = _fields_except(AddOn, "ticket arrival")

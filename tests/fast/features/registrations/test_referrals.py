@@ -1,0 +1,96 @@
+"""Tests an order's referral and date of sale in the API: how they are stored, kept and shown."""
+
+from random import Random
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
+from tests.support.series.date_changes import create_rebookable_series, fetch_registration
+from tests.support.series.passes import post_as_holder
+from tests.support.series.priced_series import accepted
+from veltrix.domain import limits
+from veltrix.domain.orders.referrals import clean_referral
+from veltrix.domain.rules_versions import Since
+from veltrix.ports.queries import Filter
+
+PINNED_RULES = Since.REFERRALS - 1
+
+
+@pytest.mark.parametrize(
+    ("text", "referral"),
+    [
+        (" Spring  Newsletter!", "spring-newsletter"),
+        ("news_2031-03.example.org).", "news_2031-03.example.org"),
+        ("Gemeindeblätter", "gemeindeblätter"),
+        ('=HYPERLINK("x")', "hyperlink-x"),
+        ("<b>\0\u202e\ud800", "b"),
+        ("x" * 5_000, "x" * limits.REFERRAL_MAX_CHARS),
+        ("ada@example.org", ""),
+        ("ada%2540example.org", ""),
+        ("sms-4915112345678", "sms"),
+        ("---", ""),
+    ],
+    ids=lambda value: ascii(value[:20]),
+)
+def test_a_strangers_text_becomes_a_label(text, referral):
+    assert clean_referral(text) == referral
+
+
+def test_a_referral_stays_as_it_is_from_page_to_page():
+    random = Random(1)
+    for _ in range(2_000):
+        text = "".join(random.choices("aZ09._- %=+&\tİßﬁ\u0301½", k=random.randint(0, 60)))
+        referral = clean_referral(text)
+        assert clean_referral(referral) == referral, text
+        assert len(referral) <= limits.REFERRAL_MAX_CHARS
+        assert not referral or referral[0].isalnum()
+
+
+@pytest.mark.parametrize(
+    ("rules", "sent", "stored"),
+    [
+        (limits.NEWEST_RULES, "Newsletter", "newsletter"),
+        (limits.NEWEST_RULES, "ada@example.org", None),
+        (limits.NEWEST_RULES, None, None),
+        (PINNED_RULES, "newsletter", None),
+    ],
+)
+async def test_a_referral_never_fails_an_order_or_a_booking(rules, sent, stored):
+    async with running_platform(rules_version=rules) as platform:
+        _, events = await create_rebookable_series(platform)
+        order = accepted(await platform.register(events[0], order_body(referral=sent)))
+        booking = accepted(await book(platform, booking_body(events[1:3], referral=sent)))
+        for link in (order["link"], *(date["link"] for date in booking["dates"])):
+            assert (await fetch_registration(platform, link)).get("referral") == stored
+
+
+async def test_a_retry_through_another_link_is_the_same_request():
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        headers = {"idempotency-key": new_idempotency_key()}
+        for body in (order_body(referral="first"), order_body(referral="second"), order_body()):
+            accepted(
+                await platform.public.post(f"/v1/events/{event}/registrations", json=body, headers=headers)
+            )
+        orders = await platform.ledger.registrations(Filter(event), -1, 10)
+        assert [order.referral for order in orders] == ["first"]
+
+
+@pytest.mark.parametrize("rules", [limits.NEWEST_RULES, PINNED_RULES])
+async def test_transfers_and_changes_of_date_keep_the_referral_and_the_date_of_sale(rules):
+    async with running_platform(rules_version=rules) as platform:
+        _, events = await create_rebookable_series(platform)
+        link = accepted(await platform.register(events[0], order_body(tickets=2, referral="poster")))["link"]
+        (bought,) = await platform.ledger.registrations(Filter(events[0]), -1, 10)
+        for event in events[1:3]:
+            link = accepted(await post_as_holder(platform, link, "other-dates", event=event))["link"]
+        number = (await fetch_registration(platform, link))["seats"][1]["number"]
+        friend = order_body("Bo")["contact"]
+        accepted(await post_as_holder(platform, link, "transfer", seat=number, contact=friend))
+
+        orders = await platform.ledger.registrations(Filter(events[2]), -1, 10)
+        kept = (UNSET, UNSET) if rules == PINNED_RULES else ("poster", bought.decided_ms)
+        assert [(order.referral, order.first_sold_ms) for order in orders] == [kept, kept]
+        assert all(order.sold_ms == (order.first_sold_ms or order.decided_ms) for order in orders)
