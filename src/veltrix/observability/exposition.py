@@ -26,18 +26,19 @@ _START_TIME_METRIC = "process_start_time_seconds"
 class _FamilyWriter:
     """Writes the lines of a family. `_prefixes` caches the text before each number."""
 
-    __slots__ = ("_family", "_heads", "_prefixes")
+    __slots__ = ("_family", "_openmetrics_head", "_prefixes", "_text_head")
 
     def __init__(self, family: AnyFamily) -> None:
         self._family = family
-        # The HELP and TYPE lines, indexed by `openmetrics`. The text format names a counter with the suffix
-        # `_total` (`exposed`), and OpenMetrics without it.
-        self._heads = (_head(family.metric, family.metric.exposed), _head(family.metric, family.metric.name))
+        # The HELP and TYPE lines. The text format names a counter with the suffix `_total` (`exposed`), and
+        # OpenMetrics without it.
+        self._text_head = _head(family.metric, family.metric.exposed)
+        self._openmetrics_head = _head(family.metric, family.metric.name)
         self._prefixes: dict[tuple[str, ...], list[str]] = {}
 
     def write(self, lines: list[str], *, openmetrics: bool) -> None:
         """Append the family's lines."""
-        lines.append(self._heads[openmetrics])
+        lines.append(self._openmetrics_head if openmetrics else self._text_head)
         for values, child in self._family.items():
             prefixes = self._prefixes.get(values)
             if prefixes is None:
@@ -76,7 +77,9 @@ def _escaped(value: str) -> str:
 def _format_value(value: float) -> str:
     if math.isfinite(value):
         return repr(float(value))
-    return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
+    if math.isnan(value):
+        return "NaN"
+    return "+Inf" if value > 0 else "-Inf"
 
 
 class _SummedProcessCollector(Collector):
@@ -106,7 +109,7 @@ class Page:
     """The `/metrics` page of a process. `others` returns the ids of further processes that it covers."""
 
     def __init__(self, families: Iterable[AnyFamily], others: Callable[[], Iterable[int]] = tuple) -> None:
-        self._lines = [_FamilyWriter(family) for family in families]
+        self._writers = [_FamilyWriter(family) for family in families]
         self._process = CollectorRegistry(auto_describe=False)
         self._process.register(_SummedProcessCollector(others))
 
@@ -115,6 +118,6 @@ class Page:
         encode, content_type = exposition.choose_encoder(accept)
         lines: list[str] = []
         openmetrics = content_type.startswith(_OPENMETRICS)
-        for family in self._lines:
-            family.write(lines, openmetrics=openmetrics)
+        for writer in self._writers:
+            writer.write(lines, openmetrics=openmetrics)
         return "".join(lines).encode() + encode(self._process), content_type

@@ -14,6 +14,7 @@ from veltrix.domain import limits
 
 WINDOW_S: Final = 60.0
 _OUTCOMES: Final = ("accepted", "refused")
+_TOTAL, _ACCEPTED, _REFUSED = range(3)  # the indexes in an event's list of counts
 
 
 class HotEvents:
@@ -40,25 +41,23 @@ class HotEvents:
             if len(self._current) >= self._max_events:
                 self._make_room()
             counts = self._current[event] = [0, 0, 0]
-        counts[0] += 1
+        counts[_TOTAL] += 1
         if outcome == "accepted":
-            counts[1] += 1
+            counts[_ACCEPTED] += 1
         elif outcome == "refused":
-            counts[2] += 1
+            counts[_REFUSED] += 1
 
     def top(self, limit: int) -> list[dict[str, Any]]:
         """The busiest events of the last one to two minutes, or longer after a pause, in descending order."""
         span_s, total = self._merge_windows()
-        ranked = sorted(total.items(), key=lambda item: (-item[1][0], item[0]))[:limit]
-        return [
-            {
-                "event": event,
-                "commands": counts[0],
-                **{name: counts[index] for index, name in enumerate(self._outcomes, 1)},
-                "per_second": round(counts[0] / span_s, 3) if span_s else 0.0,
-            }
-            for event, counts in ranked
-        ]
+        busiest = sorted(total, key=lambda event: (-total[event][_TOTAL], event))[:limit]
+        rows = []
+        for event in busiest:
+            commands, *outcome_counts = total[event]
+            outcomes = dict(zip(self._outcomes, outcome_counts, strict=False))
+            per_second = round(commands / span_s, 3) if span_s else 0.0
+            rows.append({"event": event, "commands": commands, **outcomes, "per_second": per_second})
+        return rows
 
     def rates(self, limit: int) -> list[float]:
         """Commands per second of the busiest events, in descending order."""
@@ -71,8 +70,9 @@ class HotEvents:
 
     def _make_room(self) -> None:
         """Drop the less busy half."""
-        ranked = sorted(self._current.items(), key=lambda item: -item[1][0])
-        self._current = dict(ranked[: self._max_events // 2])
+        counts = self._current
+        ranked = sorted(counts, key=lambda event: -counts[event][_TOTAL])
+        self._current = {event: counts[event] for event in ranked[: self._max_events // 2]}
 
     def _merge_windows(self) -> tuple[float, dict[str, list[int]]]:
         """The covered seconds and the counts by event, of this window and the previous one."""

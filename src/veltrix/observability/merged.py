@@ -93,8 +93,9 @@ def _add(values: Values, families: Mapping[str, AnyFamily]) -> None:
                 child.value = _combine(name, child.value, value) if has_value else value
             else:
                 assert isinstance(value, tuple), name
-                child.counts = [left + right for left, right in zip(child.counts, value[0], strict=True)]
-                child.total += value[1]
+                counts, total = value
+                child.counts = [left + right for left, right in zip(child.counts, counts, strict=True)]
+                child.total += total
 
 
 def _combine(name: str, left: float, right: float) -> float:

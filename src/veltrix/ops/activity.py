@@ -21,6 +21,7 @@ class Activity:
 
     organizer: str
     by: str
+    """The id of the key, member or device, whose display name is `name`."""
     name: str
     operation: str
     event: str
@@ -45,7 +46,8 @@ async def summarize_activity(entries: Iterable[Record[AuditLogRecord]], queries:
     activities: dict[tuple[str, str, str], Activity] = {}
     for record in sorted(entries, key=lambda record: record.position):
         entry, document = record.value, record.document
-        at, event = format_timestamp(document.created_ms), "" if entry.target else document.event
+        at = format_timestamp(document.created_ms)
+        event = "" if entry.target else document.event
         new_activity = Activity(
             document.organizer, entry.by, printable(entry.name), entry.operation, printable(event), at
         )

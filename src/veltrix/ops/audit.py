@@ -174,10 +174,16 @@ def _without_losable_vat(row: Row | None, losses: VatLosses) -> Row | None:
 
     Only a correct history is removed, so that a wrong one still counts as a difference.
     """
-    if row is None or row[0] != "events" or not (event := losses.events.get(str(row[1][0]))):
+    if row is None:
+        return None
+    table, values = row
+    if table != "events":
+        return row
+    event = losses.events.get(str(values[0]))  # column 0 is the event's id
+    if not event:
         return row
     complete, lost = encode_stored_spec(event), encode_stored_spec(without_vat_history(event))
-    return row[0], tuple(lost if value == complete else value for value in row[1])
+    return table, tuple(lost if value == complete else value for value in values)
 
 
 async def _compare_all(
@@ -208,13 +214,19 @@ async def _compare_all(
 def _compare(report: AuditReport, stored: Row | None, replayed: Row | None) -> bool:
     """Return whether two rows are equal, and record the match or the difference in `report`."""
     if stored == replayed:
-        assert stored is not None
-        report.rows[stored[0]] = report.rows.get(stored[0], 0) + 1
+        table = _table_of(stored)
+        report.rows[table] = report.rows.get(table, 0) + 1
         return True
-    table = stored[0] if stored is not None else replayed[0] if replayed is not None else ""
+    table = _table_of(stored or replayed)
     report.difference = Difference(table, _show(stored), _show(replayed))
     report.reason = f"ledger and replay differ in table {table}"
     return False
+
+
+def _table_of(row: Row | None) -> str:
+    assert row is not None, "the ledger or the replay has the row"
+    table, _ = row
+    return table
 
 
 def _show(row: Row | None) -> str | None:

@@ -44,8 +44,9 @@ class Api:
 
         Raises `CanaryFailed` if no response arrives.
         """
-        data = None if body is None else json.dumps(body).encode()
-        data = data or (b"" if method == "POST" else None)
+        data = b"" if method == "POST" else None
+        if body is not None:
+            data = json.dumps(body).encode()
         request = Request(f"{self.url}{path}", data, method=method)  # noqa: S310 - http(s) alone is configured
         request.add_header("content-type", "application/json")
         if not public:
@@ -77,7 +78,8 @@ class Api:
             raise CanaryFailed(f"{step} was accepted, but not decided in time: nobody decides, or too slowly")
         if status not in (200, 201):
             detail = document.get("detail", "") if isinstance(document, dict) else ""
-            raise CanaryFailed(f"{step} failed with {status}{f': {detail}' if detail else ''}")
+            suffix = f": {detail}" if detail else ""
+            raise CanaryFailed(f"{step} failed with {status}{suffix}")
         return document
 
 
@@ -99,16 +101,13 @@ def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     registration = response.get("registration", {})
     if registration.get("status") != "confirmed":
         raise CanaryFailed(f"the registration is {registration.get('status', 'undecided')}, not confirmed")
-    results = [
-        ok("canary: an event", f"created and opened in {creation_time_s:.2f} s"),
-        ok("canary: a registration", f"decided and answered in {registration_time_s:.2f} s")
-        if registration_time_s <= DECIDED_WITHIN_S
-        else warning(
-            "canary: a registration",
-            f"decided and answered in {registration_time_s:.1f} s",
-            "find the slow step with veltrix top",
-        ),
-    ]
+    results = [ok("canary: an event", f"created and opened in {creation_time_s:.2f} s")]
+    name = "canary: a registration"
+    if registration_time_s <= DECIDED_WITHIN_S:
+        results.append(ok(name, f"decided and answered in {registration_time_s:.2f} s"))
+    else:
+        remedy = "find the slow step with veltrix top"
+        results.append(warning(name, f"decided and answered in {registration_time_s:.1f} s", remedy))
     return results, str(registration["id"]), event_id
 
 

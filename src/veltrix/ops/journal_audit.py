@@ -183,13 +183,18 @@ class JournalAudit:
         jobs = await self.documents.due(JOB, now_ms + _AUDIT_JOBS_DUE_MS, _AUDIT_JOBS_MAX)
         busy_events = {job.event for job in jobs}
         await derived.read(self.partitions, progress)
-        return [
-            f"{amount_minor} {key.currency} (minor units) of {key.subject} are stuck in transit "
-            f"at {row.registration}"
-            for key in unbalanced_keys
-            if (amount_minor := derived.in_transit_minor[key])
-            and (row := derived.last_moves[key]).event not in busy_events
-        ]
+        problems = []
+        for key in unbalanced_keys:
+            amount_minor = derived.in_transit_minor[key]
+            if not amount_minor:
+                continue
+            row = derived.last_moves[key]
+            if row.event not in busy_events:
+                problems.append(
+                    f"{amount_minor} {key.currency} (minor units) of {key.subject} are stuck in transit "
+                    f"at {row.registration}"
+                )
+        return problems
 
     async def _differing_row(
         self, derived: _DerivedJournal, cursors: Mapping[int, Cursor]

@@ -73,7 +73,8 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
     if offset != head.next_offset:
         problem = "is decided already" if offset < head.next_offset else "is not the next one"
         raise Rejected(f"record {offset} {problem}: partition {partition} is at record {head.next_offset}")
-    if (await log.bounds(partition))[1] <= offset:
+    _, end_offset = await log.bounds(partition)
+    if end_offset <= offset:
         raise Rejected(f"partition {partition} has decided everything: there is no record {offset} yet")
     records = await log.read(partition, offset, max_records=1, wait_s=limits.READ_WAIT_S)
     if not records:

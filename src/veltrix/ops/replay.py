@@ -1,4 +1,4 @@
-"""Decides logged commands again, with the results that they had the first time.
+"""Replays the command log through the business rules, reproducing each command's original result.
 
 The log alone determines those results, with one exception. Release 1.1.0 did not store an event's VAT history
 (`Event.vat`), so its processes lost the history whenever they loaded the event. Until the event's first

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from typing import Any
 
 from msgspec import UNSET
 
@@ -80,6 +81,7 @@ def parse_event_spec(
     codes = tuple(parse_access_codes(body.access_codes, hashes, current_codes, faults))
     payment = body.payment or None
     batches = tuple(parse_code_batches(body.code_batches or [], faults))
+    uses_current_code_rules = bool(codes or batches) and not _keeps_legacy_codes(current, codes, batches)
     spec = EventSpec(
         slug=body.slug,
         title=parse_text("/title", body.title, faults),
@@ -102,7 +104,7 @@ def parse_event_spec(
         form=_parse_form(body.form, faults, current),
         access_codes=codes,
         reminders=None if body.reminders is None else tuple(body.reminders),
-        codes_by_ticket_type=(bool(codes or batches) and not _keeps_legacy_codes(current, codes, batches))
+        codes_by_ticket_type=uses_current_code_rules
         or any(ticket_type.needs_code for ticket_type in body.ticket_types),
         code_batches=batches,
         payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
@@ -114,14 +116,16 @@ def parse_event_spec(
         full_refund=parse_full_refund(body.full_refund_until or None, current, faults),
         programme=_parse_programme(body, faults),
         metadata=tuple((body.metadata or {}).items()),
-        **{
-            setting.attribute: value
-            for setting in SETTINGS.values()
-            if (value := getattr(body, setting.attribute)) is not UNSET
-        },
+        **_stated_settings(body),
     )
     faults += check_texts("/metadata", body.metadata or {})
     return _with_days(with_hall_capacities(spec, current), body, current, faults), faults
+
+
+def _stated_settings(body: EventIn) -> dict[str, Any]:
+    """Return the simple settings that the body states, by their attribute in `EventSpec`."""
+    values = {setting.attribute: getattr(body, setting.attribute) for setting in SETTINGS.values()}
+    return {attribute: value for attribute, value in values.items() if value is not UNSET}
 
 
 def _parse_unpaid_limit(body: EventIn) -> UnpaidLimit | None:
@@ -144,9 +148,12 @@ def _with_days(
     spec = spec.with_days(parse_days(body.days, spec.time_zone, current.days if current else (), faults))
     spec = replace(spec, programme=tuple(_with_slot_day(item, spec.days) for item in spec.programme))
     before = current or spec
-    allowed = (spec.starts_local, before.starts_local), (spec.ends_local, before.ends_local)
-    for (pointer, value), values in zip(times.items(), allowed, strict=True):
-        if value is not UNSET and value not in values:
+    allowed = {
+        "/starts_at": (spec.starts_local, before.starts_local),
+        "/ends_at": (spec.ends_local, before.ends_local),
+    }
+    for pointer, value in times.items():
+        if value is not UNSET and value not in allowed[pointer]:
             faults.append(FieldFault(pointer, "follows_days"))
     return spec
 

@@ -27,7 +27,9 @@ def with_whole_groups(spec: EventSpec, requested: Iterable[Any]) -> list[Any]:
             tickets[index] = replace(ticket, slot=tickets[index].slot)
             continue
         tickets.append(ticket)
-        if extra_people := item_count(spec, ticket.ticket_type) - 1:
+        extra_people = item_count(spec, ticket.ticket_type) - 1
+        if extra_people:
+            # Add a placeholder for each other member, which a later ticket of the request may replace.
             vacant_indexes[ticket.ticket_type] = list(range(len(tickets), len(tickets) + extra_people))
             tickets += [
                 type(ticket)(ticket.ticket_type, slot=ticket.slot, joins_group=True)

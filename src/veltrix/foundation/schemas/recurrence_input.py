@@ -36,7 +36,9 @@ from veltrix.foundation.schemas.recurrence import (
 _SEARCHED_OCCURRENCES_MAX: Final = 10_000
 """How many of a rule's occurrences are searched for the one that an exception refers to."""
 
-_PROPERTY: Final = re.compile(r"(DTSTART|RDATE|EXDATE)((?:;[^:]*)?):(.*)", re.IGNORECASE | re.DOTALL)
+_PROPERTY: Final = re.compile(
+    r"(?P<name>DTSTART|RDATE|EXDATE)(?P<parameters>(?:;[^:]*)?):(?P<values>.*)", re.IGNORECASE | re.DOTALL
+)
 _PROPERTY_START: Final = re.compile(r"(?<=\s)(?=(?:DTSTART|RRULE|RDATE|EXDATE)[;:])", re.IGNORECASE)
 _ZONE_PARAMETER: Final = re.compile(r';TZID="?([^;"]*)', re.IGNORECASE)
 _DAY_WITH_OFFSET: Final = re.compile(r"(\d{4}-\d\d-\d\d)(?:Z|[+-]\d\d:\d\d)")
@@ -68,12 +70,12 @@ def read_recurrence(
     rules = list[str]()
     date_lines = {"RDATE": [*written.further], "EXDATE": [*written.without]}
     for line in _PROPERTY_START.split(written.rule):
-        name = match[1].upper() if (match := _PROPERTY.fullmatch(line.strip())) else ""
+        match = _PROPERTY.fullmatch(line.strip())
+        name = match["name"].upper() if match else ""
         if name in date_lines:
             date_lines[name].append(line)
         # Drop a DTSTART that only repeats `starts`. Any other stays in the rule, for validation to report.
-        # "?" keeps an empty value from matching as a prefix.
-        elif name != "DTSTART" or not written.starts.startswith(next(_readings(line, zone))[0] or "?"):
+        elif name != "DTSTART" or not _repeats_start(line, written.starts, zone):
             rules.append("".join(line.split()).upper().removeprefix("RRULE:"))
     # The stored COUNT excludes a first occurrence that the rule does not select, hence -1.
     rule = _adjust_count(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
@@ -96,8 +98,17 @@ def read_recurrence(
         if matches is None and parse_local_time(readings[0]):
             matches = exceptions_by_time.get(_any_time(readings[0]))
         # An exception that matches nothing, or is already stored, keeps its literal reading.
-        without += readings[:1] if matches is None or readings[0] in stored_exceptions else matches
+        if matches is None or readings[0] in stored_exceptions:
+            without.append(readings[0])
+        else:
+            without += matches
     return recurrence._replace(without=tuple(dict.fromkeys(without)))
+
+
+def _repeats_start(dtstart_line: str, starts: str, zone: str) -> bool:
+    """Whether a DTSTART line names the time `starts`, or its day."""
+    literal_reading = next(_readings(dtstart_line, zone))[0]
+    return starts.startswith(literal_reading or "?")  # "?" keeps an empty value from matching as a prefix
 
 
 def written_rule(recurrence: Recurrence, zone: str) -> str:
@@ -143,12 +154,13 @@ def _readings(text: str, zone: str) -> Iterator[list[str]]:
     """For each value in a text or an iCalendar line, the local times or days that it may mean, the literal
     one first."""
     match = _PROPERTY.fullmatch(text.strip())
-    named_zone = _ZONE_PARAMETER.search(match[2]) if match else None
+    named_zone = _ZONE_PARAMETER.search(match["parameters"]) if match else None
     written_zone = _zones().get(named_zone[1].strip().lower()) if named_zone else zone
     if written_zone is None:
         yield [text.strip()]
         return
-    for value in "".join(match[3].split()).split(",") if match else [text.strip()]:
+    values = "".join(match["values"].split()).split(",") if match else [text.strip()]
+    for value in values:
         yield _readings_of_value(value.upper(), written_zone, zone) or [value]
 
 
@@ -159,8 +171,10 @@ def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
     may stand for the whole day, because calendar programs write days that way.
     """
     if match := _DAY_FIRST.fullmatch(value):
-        value = f"{match[3]}-{match[2]:0>2}-{match[1]:0>2}"
-    if day := parse_day(match[1] if (match := _DAY_WITH_OFFSET.fullmatch(value)) else value):
+        day_of_month, month, year = match.groups()
+        value = f"{year}-{month:0>2}-{day_of_month:0>2}"
+    day_with_offset = _DAY_WITH_OFFSET.fullmatch(value)
+    if day := parse_day(day_with_offset[1] if day_with_offset else value):
         return [day.isoformat()]
     try:
         written = local = datetime.fromisoformat(value)
@@ -171,7 +185,8 @@ def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
     except (ValueError, OverflowError):
         return []
     times = [moment.replace(tzinfo=None).isoformat(timespec="minutes") for moment in (local, written)]
-    return [*times, *(moment.date().isoformat() for moment in (local, written) if moment.time() == time())]
+    whole_days = [moment.date().isoformat() for moment in (local, written) if moment.time() == time.min]
+    return times + whole_days
 
 
 @cache
@@ -212,7 +227,8 @@ def _exceptions_by_time(
         for name, planned_times in actual.items()
         if len(name) == _DAY_CHARS and len(planned_times) == 1
     }
-    return {**sole_on_day, **actual, **{name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}}
+    as_planned = {name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}
+    return {**sole_on_day, **actual, **as_planned}
 
 
 def _any_time(at: str) -> str:

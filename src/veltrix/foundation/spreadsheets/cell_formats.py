@@ -135,7 +135,8 @@ def apply_number_format(value: str, number_format: str) -> str:
     for index in range(len(parts) - 1, -1, -1):
         part = parts[index]
         if part in ("0", "#"):
-            reversed_chars.append(digits.pop() if digits else "0" if part == "0" else "")
+            padding = "0" if part == "0" else ""
+            reversed_chars.append(digits.pop() if digits else padding)
             if index == first_digit_index:
                 reversed_chars.extend(reversed(digits))
         elif not part.startswith(("[", "_", "*")):
@@ -153,9 +154,11 @@ def _ods_cells(archive: zipfile.ZipFile, sheet: str) -> DisplayedCells:
         nonlocal row, column, row_repeat, column_repeat, in_sheet, value, displayed
         tag = _local_name(name)
         if tag == "table":
-            in_sheet, row, row_repeat = attributes.get("table:name") == sheet, -1, 1
+            in_sheet = attributes.get("table:name") == sheet
+            row, row_repeat = -1, 1
         elif tag == "table-row":
-            row, column, column_repeat = row + row_repeat, -1, 1
+            row += row_repeat
+            column, column_repeat = -1, 1
             row_repeat = int(attributes.get("table:number-rows-repeated", 1))
         elif tag in ("table-cell", "covered-table-cell"):
             column += column_repeat

@@ -87,7 +87,9 @@ def _declared_code_page(declared: str) -> str:
         name = codecs.lookup(declared).name
     except LookupError:
         return ""
-    return "cp1252" if name == "iso8859-1" else "" if name.startswith("utf") else name
+    if name == "iso8859-1":
+        return "cp1252"
+    return "" if name.startswith("utf") else name
 
 
 def _detect_code_page(raw: bytes, declared: str) -> str:
@@ -114,7 +116,8 @@ def _count_fitting_lines(lines: list[bytes], code_page: str, alphabets: tuple[st
         except UnicodeDecodeError:
             return -1
         letters = {char for char in text.lower() if char > "\x7f"} - _PUNCTUATION
-        fitting += _looks_like_words(text) and any(letters <= set(alphabet) for alphabet in alphabets)
+        if _looks_like_words(text) and any(letters <= set(alphabet) for alphabet in alphabets):
+            fitting += 1
     return fitting
 
 
@@ -128,9 +131,9 @@ def _looks_like_words(text: str) -> bool:
         return False
     for word in _GREEK_OR_CYRILLIC.finditer(text):
         neighbours = text[max(0, word.start() - 1) : word.start()] + text[word.end() : word.end() + 1]
-        if re.search("[a-z]", neighbours, re.IGNORECASE) or (
-            len(word[0]) > 3 and not _VOWELS.search(word[0])
-        ):
+        touches_latin_letter = re.search("[a-z]", neighbours, re.IGNORECASE)
+        lacks_vowels = len(word[0]) > 3 and not _VOWELS.search(word[0])
+        if touches_latin_letter or lacks_vowels:
             return False
     return True
 
@@ -188,12 +191,14 @@ def _parse_leniently(text: str, separator: str, rows_max: int) -> list[list[str]
     if len(lines) > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
         raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
     quoted_separator = f'"{separator}"'
-    return [
-        line.rstrip(separator)[1:-1].split(quoted_separator)
-        if line.startswith('"') and quoted_separator in line
-        else next(csv.reader([line], delimiter=separator), _EMPTY_ROW)
-        for line in lines
-    ]
+    rows = []
+    for line in lines:
+        if line.startswith('"') and quoted_separator in line:
+            without_outer_quotes = line.rstrip(separator)[1:-1]
+            rows.append(without_outer_quotes.split(quoted_separator))
+        else:
+            rows.append(next(csv.reader([line], delimiter=separator), _EMPTY_ROW))
+    return rows
 
 
 def _parse_rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
@@ -209,9 +214,11 @@ def _parse_rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
         filled_rows = 0
         try:
             for row in reader:
-                empty = not any(map(str.strip, row))
-                rows.append(_EMPTY_ROW if empty else row)
-                filled_rows += not empty
+                if any(map(str.strip, row)):
+                    rows.append(row)
+                    filled_rows += 1
+                else:
+                    rows.append(_EMPTY_ROW)
                 if filled_rows > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
                     raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
         except csv.Error as error:

@@ -63,7 +63,8 @@ def read_workbook(
         names = [
             sheet.name for sheet in workbook.sheets_metadata if sheet.visible == SheetVisibleEnum.Visible
         ]
-        best_score, best_name = -1, names[0] if names else ""
+        best_score = -1
+        best_name = names[0] if names else ""
         for name in names:
             rows = islice(workbook.get_sheet_by_name(name).iter_rows(), limits.SPREADSHEET_HEADER_ROWS_MAX)
             sheet_score = max((score(_row_texts(row)) for row in rows), default=0)
@@ -123,14 +124,14 @@ class NumberCell(str):
 
 
 def _row_texts(row: list[Cell]) -> list[str]:
-    texts = [
-        cell
-        if isinstance(cell, str)
-        else NumberCell(cell_text(cell))
-        if type(cell) in (int, float)
-        else cell_text(cell)
-        for cell in row
-    ]
+    texts: list[str] = []
+    for cell in row:
+        if isinstance(cell, str):
+            texts.append(cell)
+        elif type(cell) in (int, float):  # not `isinstance`, which would include booleans
+            texts.append(NumberCell(cell_text(cell)))
+        else:
+            texts.append(cell_text(cell))
     while texts and not texts[-1].strip():
         texts.pop()
     return texts

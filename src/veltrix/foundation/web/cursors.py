@@ -116,4 +116,5 @@ def paginate(
         raise Problem("bad_cursor")
     start = 0 if first is None else positions.index(first)
     end = start + page_size(query, default_size or len(items))
-    return items[start:end], encode_cursor("items", owner, positions[end]) if end < len(items) else None
+    next_cursor = encode_cursor("items", owner, positions[end]) if end < len(items) else None
+    return items[start:end], next_cursor

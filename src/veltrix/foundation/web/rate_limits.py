@@ -132,20 +132,15 @@ class RateLimiter:
         return wait_s
 
     def _key(self, address: str, resource: str) -> str:
-        return (
-            f"{self._key_prefix}{client_network(address)} {resource}"
-            if resource
-            else self._key_prefix + client_network(address)
-        )
+        key = self._key_prefix + client_network(address)
+        return f"{key} {resource}" if resource else key
 
     def _wait_s(self, until_full_s: float) -> int:
         """Seconds until a token is available, if the bucket is full again in `until_full_s`."""
         missing_tokens = 1.0 - (self._burst - until_full_s * self._rate_per_s)
-        return (
-            max(1, math.ceil(missing_tokens / self._rate_per_s))
-            if missing_tokens > _ROUNDING_TOLERANCE
-            else 0
-        )
+        if missing_tokens > _ROUNDING_TOLERANCE:
+            return max(1, math.ceil(missing_tokens / self._rate_per_s))
+        return 0
 
     def _is_trusted(self, address: str) -> bool:
         return is_in_networks(address, self._trusted_proxies)
@@ -187,16 +182,20 @@ def forwarded_for(headers: Mapping[bytes, bytes]) -> list[str]:
     forwarded = headers.get(b"forwarded")
     addresses: list[str] = []
     if forwarded is not None:
-        for element in (
-            forwarded[-limits.HEADER_VALUE_MAX_CHARS * 4 :].decode("latin-1").split(",")[-_HOPS_MAX:]
-        ):
+        for element in _last_hops(forwarded):
             for pair in element.split(";"):
                 name, _, value = pair.strip().partition("=")
                 if name.lower() == "for":
                     addresses.append(bare_address(value.strip().strip('"')))
         return addresses
-    header = headers.get(b"x-forwarded-for", b"")[-limits.HEADER_VALUE_MAX_CHARS * 4 :].decode("latin-1")
-    return [bare_address(hop.strip()) for hop in header.split(",")[-_HOPS_MAX:] if hop.strip()]
+    hops = _last_hops(headers.get(b"x-forwarded-for", b""))
+    return [bare_address(hop.strip()) for hop in hops if hop.strip()]
+
+
+def _last_hops(header: bytes) -> list[str]:
+    """Split a bounded part of the header. Its end is kept, because our own proxies append there."""
+    tail = header[-limits.HEADER_VALUE_MAX_CHARS * 4 :].decode("latin-1")
+    return tail.split(",")[-_HOPS_MAX:]
 
 
 def bare_address(text: str) -> str:
@@ -210,9 +209,7 @@ def bare_address(text: str) -> str:
 
 def _as_ipv4(address: str) -> str:
     """Unwrap an IPv4-mapped IPv6 address, as dual-stack sockets report it. Others are unchanged."""
-    unwrapped = (
-        address[len(_IPV4_MAPPED_PREFIX) :]
-        if address[: len(_IPV4_MAPPED_PREFIX)].lower() == _IPV4_MAPPED_PREFIX
-        else ""
-    )
-    return unwrapped if "." in unwrapped else address
+    prefix, rest = address[: len(_IPV4_MAPPED_PREFIX)], address[len(_IPV4_MAPPED_PREFIX) :]
+    if prefix.lower() == _IPV4_MAPPED_PREFIX and "." in rest:
+        return rest
+    return address

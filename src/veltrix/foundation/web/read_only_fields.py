@@ -26,7 +26,8 @@ def without_read_only(value: Any, request_type: Any, response_type: Any) -> Any:
         ]
     if not writable or not isinstance(value, dict):
         return value
-    read_only = readable.keys() - writable if "id" in value or "id" not in readable else ()
+    may_be_response_copy = "id" in value or "id" not in readable
+    read_only = readable.keys() - writable if may_be_response_copy else ()
     return {
         name: without_read_only(item, writable.get(name), readable.get(name))
         for name, item in value.items()
@@ -76,4 +77,7 @@ def _field_types(type_: Any) -> dict[str, Any]:
     """The fields of a struct, or of the structs in a union or a list."""
     if hasattr(type_, "__struct_fields__") and not get_args(type_):
         return {field.encode_name: field.type for field in msgspec.structs.fields(type_)}
-    return {name: field for member in get_args(type_) for name, field in _field_types(member).items()}
+    fields: dict[str, Any] = {}
+    for member in get_args(type_):
+        fields |= _field_types(member)
+    return fields

@@ -153,16 +153,18 @@ class OperationBinder:
 
         async def read_writable(request: HttpRequest) -> Any:
             sent = await request.unsanitized_json(_decoder(dict[str, Any]), max_bytes)
-            request_type = (
-                (operation.body[0].patch_of or operation.body[0].type) if operation.body else body_type
-            )
+            request_type = body_type
+            if operation.body:
+                request_type = operation.body[0].patch_of or operation.body[0].type
             request.sent_version = sent.get("version")
             writable = without_read_only(sent, request_type, operation.accepts)
             return sanitize_body(decode_body(_decoder(body_type), msgspec.json.encode(writable)))
 
         if operation.accepts:
             return read_writable
-        return unread if get_origin(type_) is UnreadBody else lambda request: unread(request).read()
+        if get_origin(type_) is UnreadBody:
+            return unread
+        return lambda request: unread(request).read()
 
 
 def _read_query(operation: Operation, request: HttpRequest) -> Query:

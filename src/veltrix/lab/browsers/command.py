@@ -79,9 +79,8 @@ def _temporary_platform() -> Iterator[LocalPlatform]:
     raise_file_limit()
     with ExitStack() as stack:
         # SIGTERM must stop the platform too.
-        stack.callback(
-            signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler)
-        )
+        previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
+        stack.callback(signal.signal, signal.SIGTERM, previous_handler)
         platform = LocalPlatform.start(Path(stack.enter_context(TemporaryDirectory(prefix="veltrix-load-"))))
         stack.callback(platform.stop)
         yield platform
@@ -114,9 +113,8 @@ async def execute(
     http = HttpClient(targets[0], load.api_key, load.timeout_s, tuple(targets[1:]), load.patience_s)
     try:
         events = await _events(options, http, tag)
-        resolved_targets = [
-            await resolve(target) for target in ([Target.of(options.proxy)] if options.proxy else targets)
-        ]
+        entry_points = [Target.of(options.proxy)] if options.proxy else targets
+        resolved_targets = [await resolve(target) for target in entry_points]
         meter = None
         if platform is not None and can_measure():
             meter = Meter(ProcessTree(*platform.pids), platform.spool, load.mail_timeout_s)
@@ -146,9 +144,8 @@ async def execute(
 
 async def _events(options: BrowserOptions, http: HttpClient, tag: str) -> list[LoadEvent]:
     target = Target.of(options.load.url)
-    if event_id_in_path(target.path) is not None and (
-        options.events > 1 or options.payment is not Payment.FREE
-    ):
+    names_existing_event = event_id_in_path(target.path) is not None
+    if names_existing_event and (options.events > 1 or options.payment is not Payment.FREE):
         raise ClientError("--events and --payment describe new events; give the URL of the platform")
     tags = [tag] if options.events == 1 else [f"{tag}-{number + 1}" for number in range(options.events)]
     return [await load_event_of(options.load, target, http, name, options.payment) for name in tags]

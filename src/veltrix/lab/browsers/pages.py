@@ -112,7 +112,8 @@ def read_page(body: bytes, encoding: bytes) -> Page:
     """Decompress and parse a response body."""
     html = decompress(body, encoding).decode(errors="replace")
     head, _, content = html.partition("</head>")
-    language = match[1] if (match := _LANGUAGE.search(head)) else ""
+    language_match = _LANGUAGE.search(head)
+    language = language_match[1] if language_match else ""
     refresh = None if "<noscript>" in head else _REFRESH.search(head)
     form = _parse_form(content)
     return Page(
@@ -151,7 +152,8 @@ _cached_asset_urls: Final = lru_cache(_PAGE_CACHE_SIZE)(_asset_urls)
 def _detect_result(content: str, language: str) -> Result | None:
     """Detect the visit's result from the tickets, the order heading or the event's notice."""
     text = texts(language, "pages")
-    heading = match[1] if (match := _HEADING.search(content)) else ""
+    heading_match = _HEADING.search(content)
+    heading = heading_match[1] if heading_match else ""
     if 'class="stubs"' in content:  # the list of tickets
         return Result.TICKET
     if unescape(heading) == text["status_waitlisted"]:
@@ -210,8 +212,9 @@ def _parse_form(content: str) -> Form | None:
 def _controls(html: str) -> Iterator[dict[str, str]]:
     """Yield the attributes of each form control. A required `<select>` defaults to its first real option."""
     for match in _CONTROL.finditer(html):
-        control = {"type": "submit" if match[1] == "button" else "text"} | _attributes(match[2])
-        if match[1] == "select":
+        tag_name, attributes = match.groups()
+        control = {"type": "submit" if tag_name == "button" else "text"} | _attributes(attributes)
+        if tag_name == "select":
             end = html.find("</select>", match.end())
             options = [_attributes(tag) for tag in _OPTION.findall(html, match.end(), end)]
             chosen = [option for option in options if "selected" in option] or options

@@ -57,17 +57,17 @@ def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
     processes = ProcessTree(pid) if pid else None
     # Count only Veltrix processes, because a stale pid may have been reused. Exclude this process, which is a
     # child of the platform when the benchmark is started from the web console.
-    pids = (
-        [candidate for candidate in processes.pids_running("veltrix") if candidate != os.getpid()]
-        if processes
-        else []
-    )
+    pids = []
+    if processes:
+        pids = [candidate for candidate in processes.pids_running("veltrix") if candidate != os.getpid()]
 
     async def read() -> Activity:
-        end_offsets = (
-            [(await log.bounds(partition))[1] for partition in range(log.identity.partitions)] if log else []
-        )
-        return Activity(time.monotonic(), sum(end_offsets), processes.cpu_s(pids) if processes else 0.0)
+        commands = 0
+        if log:
+            for partition in range(log.identity.partitions):
+                _, end_offset = await log.bounds(partition)
+                commands += end_offset
+        return Activity(time.monotonic(), commands, processes.cpu_s(pids) if processes else 0.0)
 
     return read
 
@@ -80,9 +80,13 @@ async def unless_rush(
     task = None
     try:
         while task is None or not task.done():
-            await (asyncio.sleep(every_s) if task is None else asyncio.wait([task], timeout=every_s))
+            if task is None:
+                await asyncio.sleep(every_s)
+            else:
+                await asyncio.wait([task], timeout=every_s)
             earlier, last = last, await read()
-            if not (task and task.done()) and last.is_rush_since(earlier):
+            is_finished = task is not None and task.done()
+            if not is_finished and last.is_rush_since(earlier):
                 raise RushError
             task = task or asyncio.create_task(work())
         return task.result()

@@ -84,10 +84,9 @@ def read_recovery_times(directory: Path) -> Recovery:
     results = [
         result for result in results if not (result.has_early_failover and result.fault in _NODE_FAULTS)
     ]
-    process_outages_s, node_outages_s = (
-        [max(result.deciding_s, result.intake_s) for result in results if result.fault in faults]
-        for faults in (_PROCESS_FAULTS, _NODE_FAULTS)
-    )
+    outages_s = [(result.fault, max(result.deciding_s, result.intake_s)) for result in results]
+    process_outages_s = [outage_s for fault, outage_s in outages_s if fault in _PROCESS_FAULTS]
+    node_outages_s = [outage_s for fault, outage_s in outages_s if fault in _NODE_FAULTS]
     defaults = Recovery()
     return Recovery(
         max(process_outages_s, default=defaults.process_s),

@@ -199,7 +199,8 @@ class LocalCluster:
             on_progress("preparing topics, roles and schemas", 0, 1)
             self._prepare(self.launcher.prepare_command())
             # With TLS, start one service at a time: on shared cores, the brokers cannot serve all at once.
-            for kinds in [[kind] for kind in SERVICES] if self.plan.is_secured else [list(SERVICES)]:
+            batches = [[kind] for kind in SERVICES] if self.plan.is_secured else [list(SERVICES)]
+            for kinds in batches:
                 self.start(self.plan.nodes_of(*kinds))
                 self.wait_ready(self.plan.nodes_of(*kinds), on_progress)
 
@@ -342,7 +343,9 @@ class LocalCluster:
             return "dead" if self.registry.should_be_running(node.name) else "down"
         if process.state == "paused":
             return "paused"
-        return "ready" if result.ready else "not ready" if result.role else "starting"
+        if result.ready:
+            return "ready"
+        return "not ready" if result.role else "starting"
 
     def leader_of(self, kind: Kind) -> Node | None:
         """Return an engine's leader: etcd's leader, Kafka's controller, the primary."""

@@ -124,15 +124,18 @@ def make_plan(
     "10.77.3".
     """
     test_hosts = [Host(f"host-{number}", f"{subnet}.{number}") for number in range(1, hosts + 1)]
-    nodes_per_engine, default_services = (3, max(2, hosts)) if profile is Profile.HA else (1, 1)
+    nodes_per_engine = 3 if profile is Profile.HA else 1
+    default_services = max(2, hosts) if profile is Profile.HA else 1
     nodes: list[Node] = []
     for kind in (*ENGINES, *SERVICES):
         count = nodes_per_engine if kind.is_engine else services or default_services
         if kind is Kind.PROCESSING:
             count = processing or count
         for number in range(1, count + 1):
-            host = test_hosts[(number - 1) % len(test_hosts)] if test_hosts else Host("", LOOPBACK)
-            index_on_host = (number - 1) // len(test_hosts) if test_hosts else 0
+            host, index_on_host = Host("", LOOPBACK), 0
+            if test_hosts:  # the hosts get the nodes in turn
+                index_on_host, host_index = divmod(number - 1, len(test_hosts))
+                host = test_hosts[host_index]
             ports = {name: port + 100 * index_on_host for name, port in PORT_NAMES[kind].items()}
             if profile is Profile.SMALL:
                 ports.pop("rest", None)  # one server needs no Patroni

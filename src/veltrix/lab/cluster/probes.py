@@ -53,11 +53,9 @@ def _probe_node(launcher: Launcher, node: Node) -> ProbeResult:
     if node.kind is Kind.ETCD:
         return _probe_etcd(node, launcher.tls_context())
     if node.kind is Kind.POSTGRES:
-        return (
-            _probe_patroni(node, launcher.tls_context())
-            if launcher.plan.under_patroni
-            else _probe_postgres(launcher, node)
-        )
+        if launcher.plan.under_patroni:
+            return _probe_patroni(node, launcher.tls_context())
+        return _probe_postgres(launcher, node)
     port = "http" if node.kind is Kind.REGISTRATION else "operations"
     return _parse_readiness(_json(_get(node.endpoint(port), "/readyz", accepted=(200, 503))))
 
@@ -67,11 +65,11 @@ def _parse_readiness(body: Any) -> ProbeResult:
     if not isinstance(body, dict):
         return NO_RESPONSE
     failed_checks = [name for name, passed in body.get("checks", {}).items() if not passed]
+    still_starting = CHECK_EXPLANATIONS["started"][0]  # normal, so it is not reported as a problem
     problems = [
         f"{problem['problem']}; {problem['remedy']}"
         for problem in body.get("problems", [])
-        if problem["problem"]
-        != CHECK_EXPLANATIONS["started"][0]  # a service that is still starting is normal
+        if problem["problem"] != still_starting
     ]
     role = f"not {', '.join(failed_checks)}" if failed_checks else ""
     return ProbeResult(body.get("status") == "ready", role, reason=". ".join(problems))
@@ -149,13 +147,11 @@ def _probe_kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeRe
             results[node.name] = NO_RESPONSE
             continue
         led_partitions = leader_counts[node.number]
-        role = ", ".join(
-            [
-                *(["controller"] if node.number == controller else []),
-                *([f"leads {led_partitions}"] if led_partitions else []),
-            ]
-        )
-        results[node.name] = ProbeResult(True, role, node.number == controller)
+        is_controller = node.number == controller
+        roles = ["controller"] if is_controller else []
+        if led_partitions:
+            roles.append(f"leads {led_partitions}")
+        results[node.name] = ProbeResult(True, ", ".join(roles), is_controller)
     return results
 
 

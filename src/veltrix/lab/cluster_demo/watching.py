@@ -66,13 +66,11 @@ async def watch_prometheus(client: httpx2.AsyncClient, url: str, recording: Reco
                 for series in await query(expression)
             }
             # An alert that fires for one process and is pending for another counts as firing.
-            recording.see_alerts(
-                {
-                    series["metric"]["alertname"]: state
-                    for state in ("pending", "firing")
-                    for series in await query(f'ALERTS{{alertstate="{state}"}}')
-                }
-            )
+            alert_states = {}
+            for state in ("pending", "firing"):
+                for series in await query(f'ALERTS{{alertstate="{state}"}}'):
+                    alert_states[series["metric"]["alertname"]] = state
+            recording.see_alerts(alert_states)
         except httpx2.HTTPError:
             recording.figures = {}
         await asyncio.sleep(2 * INTERVAL_S)

@@ -97,14 +97,14 @@ def oversold_in_answers(history: History) -> Iterator[str]:
     """Check that the answers confirm no more seats than exist, ignoring possibly cancelled registrations."""
     rules = history.rules
     confirmed: Counter[str] = Counter()
-    maybe_cancelled = {
-        attempt.target for attempt in history.attempts if attempt.kind is Kind.CANCEL
-    } | history.changed
+    cancel_targets = {attempt.target for attempt in history.attempts if attempt.kind is Kind.CANCEL}
+    maybe_cancelled = cancel_targets | history.changed
     for command in history.commands.values():
         answer = command.answer
         if answer is not None and answer.status == "confirmed" and answer.registration not in maybe_cancelled:
             for ticket in answer.items:
-                confirmed.update(rules.ticket_types.get(ticket.ticket_type, ()) if ticket.active else ())
+                if ticket.active:
+                    confirmed.update(rules.ticket_types.get(ticket.ticket_type, ()))
     for pool, capacity in rules.capacities.items():
         if confirmed[pool] > capacity:
             yield f"pool {pool}: {confirmed[pool]:,} seats were confirmed in answers, {capacity:,} exist"
@@ -125,8 +125,11 @@ def wrong_pool_counts(history: History) -> Iterator[str]:
 def _taken_seats(history: History) -> Counter[str]:
     taken: Counter[str] = Counter()
     for row in history.ledger or ():
-        for ticket in row.items if row.status in _SEATED else ():
-            taken.update(history.rules.ticket_types.get(ticket.ticket_type, ()) if ticket.active else ())
+        if row.status not in _SEATED:
+            continue
+        for ticket in row.items:
+            if ticket.active:
+                taken.update(history.rules.ticket_types.get(ticket.ticket_type, ()))
     return taken
 
 
@@ -316,7 +319,12 @@ def unfair_results(history: History) -> Iterator[str]:
             continue
         if answer.refusal and answer.refusal not in _SOLD_OUT_REFUSALS:
             continue
-        rank = 2 if answer.refusal else 0 if answer.status in _SEATED else 1
+        if answer.refusal:
+            rank = 2
+        elif answer.status in _SEATED:
+            rank = 0
+        else:
+            rank = 1
         worst_rank, worst_attempt = worst_results.get(ticket_types, (0, attempt))
         if rank < worst_rank and not may_have_unobserved_cancellations:
             yield (

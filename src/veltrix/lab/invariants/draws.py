@@ -64,11 +64,8 @@ def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryLi
             latest[fact.event][fact.registration.id] = fact.registration
             if fact.kind is FactKind.REGISTRATION_ENTERED:
                 entered_ms[fact.registration.id] = numbered.log_time_ms
-        elif (
-            fact.kind is FactKind.DRAW_CLOSED
-            and fact.event_after
-            and (draw_settings := fact.event_after.spec.draw)
-        ):
+        elif fact.kind is FactKind.DRAW_CLOSED and fact.event_after and fact.event_after.spec.draw:
+            draw_settings = fact.event_after.spec.draw
             orders = latest[fact.event].values()
             entries = {
                 order.id: order
@@ -164,16 +161,24 @@ def check_winners(
             free - requested
             for free, requested in zip(free_seats, rows[_entry_hash(registration_id).hex()], strict=True)
         ]
-        expected, free_seats = (
-            ("won", remaining_seats) if min(remaining_seats) >= 0 else ("waitlisted", free_seats)
-        )
+        if min(remaining_seats) >= 0:
+            expected = "won"
+            free_seats = remaining_seats
+        else:
+            expected = "waitlisted"
         if outcome == "withdrawn_by_entrant" and drawn_order is None:  # its seats stay subtracted
             continue
-        actual = "skipped" if drawn_order is None else "won" if drawn_order.status in SEATED else "waitlisted"
+        actual = _outcome(drawn_order)
         if not expected == actual == outcome:
             yield f"{registration_id} is {actual} and published as {outcome}, but the files give {expected}"
         if drawn_order is not None and _request(drawn_order) != _request(entry_list.entries[registration_id]):
             yield f"{registration_id} changed between closing and its result"
+
+
+def _outcome(drawn_order: Registration | None) -> str:
+    if drawn_order is None:
+        return "skipped"
+    return "won" if drawn_order.status in SEATED else "waitlisted"
 
 
 def _request(registration: Registration) -> tuple[str, ...]:

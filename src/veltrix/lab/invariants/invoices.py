@@ -18,7 +18,7 @@ from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.invoicing import other_lines, spans_other_registrations, transferred_ticket_numbers
-from veltrix.domain.orders.registration import SEATED, Invoice, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import SEATED, Invoice, InvoiceLine, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import (
     has_shared_invoice,
     invoiced_orders,
@@ -42,9 +42,8 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             continue
         where = f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {registration.id}"
         # A registration may begin with its part of a split invoice, which does not count as newly issued.
-        earlier_invoices = issued.get(
-            registration.id, tuple(invoice for invoice in registration.invoices[:1] if invoice.received)
-        )
+        received_part = tuple(invoice for invoice in registration.invoices[:1] if invoice.received)
+        earlier_invoices = issued.get(registration.id, received_part)
         if registration.invoices[: len(earlier_invoices)] != earlier_invoices:
             yield f"{where}: an invoice changed"
         for invoice in registration.invoices[len(earlier_invoices) :]:
@@ -53,19 +52,18 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             last_number[fact.event] = invoice.number
         issued[registration.id] = registration.invoices
         if len(registration.invoices) > len(earlier_invoices):
-            yield from (
-                f"{where}: {violation}" for violation in _unsold_tickets(registration, earlier_invoices)
-            )
+            for violation in _unsold_tickets(registration, earlier_invoices):
+                yield f"{where}: {violation}"
         if registration.account is not UNSET:
-            yield from (
-                f"{where}: {violation}" for violation in _wrong_order_sums(registration, registration.account)
-            )
+            for violation in _wrong_order_sums(registration, registration.account):
+                yield f"{where}: {violation}"
             continue
         # An invoice for several registrations is corrected later; `check_shared_invoices` checks it.
         is_shared = spans_other_registrations(registration.invoices[-1], registration)
         awaits_correction = is_shared and len(registration.invoices) == len(earlier_invoices)
         if events[fact.event].status is not EventStatus.CANCELLED and not awaits_correction:
-            yield from (f"{where}: {violation}" for violation in _wrong_sum(registration))
+            for violation in _wrong_sum(registration):
+                yield f"{where}: {violation}"
 
 
 def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -93,9 +91,14 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
     """Report paid orders whose requested invoice has not been issued by the end of a run."""
     paid, unpaid = set[str](), set[str]()
     for registration in registrations:
-        if (account := registration.account) is not UNSET and registration.status in SEATED:
+        account = registration.account
+        if account is not UNSET and registration.status in SEATED:
             is_paid = registration.status is RegistrationStatus.CONFIRMED and not account.due_minor()
-            (paid if is_paid else unpaid).update(charge.order for charge in account.charges)
+            orders = {charge.order for charge in account.charges}
+            if is_paid:
+                paid |= orders
+            else:
+                unpaid |= orders
     requesting = (order for order in registrations if order.invoice_wish and not order.invoice_wish.withheld)
     for order in sorted((paid - unpaid).intersection(map(order_awaiting_invoice, requesting))):
         yield f"{order} is paid, and its requested invoice was never issued"
@@ -103,7 +106,9 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
 
 def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[str]:
     """Check that invoices limited to this registration match its charges after every decision."""
-    for order in () if _was_split(registration) else invoiced_orders(registration):
+    if _was_split(registration):
+        return
+    for order in invoiced_orders(registration):
         documents = invoices_of(registration, order)
         invoiced_minor = _balance_minor(documents)
         charged_minor = sum(charge.amount_minor for charge in account.charges if charge.order == order)
@@ -149,7 +154,8 @@ def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             (0 if registration.event in cancelled else registration.total_minor(), _paid_minor(registration))
             for registration in registrations.values()
         ]
-        min_minor, max_minor = sum(cost for cost, _ in costs), sum(max(pair) for pair in costs)
+        min_minor = sum(cost for cost, _ in costs)
+        max_minor = sum(max(cost, paid) for cost, paid in costs)
         if not min_minor <= invoiced_minor <= max_minor:
             yield f"{booking}: its invoices add up to {invoiced_minor}, and not to {min_minor} to {max_minor}"
 
@@ -160,13 +166,7 @@ def _paid_minor(registration: Registration) -> int:
 
 def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice, ...]) -> Iterator[str]:
     """Report tickets newly added to an invoice that have no holder and for which no money is retained."""
-    already_invoiced = {
-        number
-        for invoice in earlier_invoices[-1:]
-        if not invoice.cancels
-        for line in invoice.lines
-        for number in line.ticket_numbers
-    }
+    already_invoiced = {number for line in _current_lines(earlier_invoices) for number in line.ticket_numbers}
     sold = {
         ticket.number
         for ticket in registration.items
@@ -174,18 +174,20 @@ def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice,
     }
     if registration.account is not UNSET and registration.status is not RegistrationStatus.EXPIRED:
         sold |= {funds.ticket_number for funds in registration.account.funds if funds.pot is Pot.UNDECIDED}
-    new_lines = [
-        line
-        for invoice in (registration.invoices or ())[-1:]
-        if not invoice.cancels
-        for line in invoice.lines
-    ]
     ticket_numbers = {ticket.number for ticket in registration.items}
-    for line in new_lines:
-        if not line.event and (
-            unsold := ticket_numbers.intersection(line.ticket_numbers) - sold - already_invoiced
-        ):
+    for line in _current_lines(registration.invoices or ()):
+        if line.event:  # the line is for another occurrence
+            continue
+        unsold = ticket_numbers.intersection(line.ticket_numbers) - sold - already_invoiced
+        if unsold:
             yield f"{sorted(unsold)} are on a new invoice, and nobody has them"
+
+
+def _current_lines(documents: tuple[Invoice, ...]) -> tuple[InvoiceLine, ...]:
+    """Return the lines of the latest document, unless it is a credit note."""
+    if not documents or documents[-1].cancels:
+        return ()
+    return documents[-1].lines
 
 
 def _wrong_sum(registration: Registration) -> Iterator[str]:

@@ -92,10 +92,10 @@ def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if fact.registration is not None:
             registrations[fact.registration.id] = numbered.partition, fact.registration
     for partition, registration in registrations.values():
-        spec = (
-            cancelled.get(registration.event) if rules_versions.get(partition, 1) >= Since.JOURNAL else None
-        )
-        if spec is not None and (due_minor := account_of(spec, registration).due_minor()):
+        spec = cancelled.get(registration.event)
+        if spec is None or rules_versions.get(partition, 1) < Since.JOURNAL:
+            continue
+        if due_minor := account_of(spec, registration).due_minor():
             yield f"{registration.id} is still charged {due_minor} for a cancelled event"
 
 
@@ -116,10 +116,8 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
     if after.account is not UNSET:
         # The pot UNDECIDED has the money of cancelled tickets until the organizer chooses between a fee and a
         # refund. Those tickets may not be charged more than was paid into the pot.
-        charged, funds = (
-            sum(row.amount_minor for row in rows if row.pot is Pot.UNDECIDED)
-            for rows in (after.account.charges, after.account.funds)
-        )
+        charged = sum(row.amount_minor for row in after.account.charges if row.pot is Pot.UNDECIDED)
+        funds = sum(row.amount_minor for row in after.account.funds if row.pot is Pot.UNDECIDED)
         if charged > funds:
             return f"{charged} is charged for cancelled seats, and only {funds} is undecided"
     if (
@@ -129,18 +127,15 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
         or (before is not None and before.is_test_mode)
     ):
         return ""
-    external_pots = POTS_OUTSIDE_ACCOUNT
     change_minor = _paid_minor(after) - _paid_minor(before)
-    # The factor is 1 for money that enters the account, -1 for money that leaves it, and 0 otherwise.
-    journal_change_minor = sum(
-        entry.amount_minor * ((entry.from_pot in external_pots) - (entry.to_pot in external_pots))
-        for entry in fact.entries
+    entered_minor = sum(
+        entry.amount_minor for entry in fact.entries if entry.from_pot in POTS_OUTSIDE_ACCOUNT
     )
-    return (
-        ""
-        if journal_change_minor == change_minor
-        else f"it has {change_minor} more, and entries for {journal_change_minor}"
-    )
+    left_minor = sum(entry.amount_minor for entry in fact.entries if entry.to_pot in POTS_OUTSIDE_ACCOUNT)
+    journal_change_minor = entered_minor - left_minor
+    if journal_change_minor != change_minor:
+        return f"it has {change_minor} more, and entries for {journal_change_minor}"
+    return ""
 
 
 def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registration | None) -> str:
@@ -170,17 +165,13 @@ def _check_refund_terms(state: _ReplayState, numbered: NumberedFact, before: Reg
     promised = after.payment.promised or ()
     if before is None:
         spec = state.events[numbered.fact.event]
-        event_percents = (
-            [step.percent for step in spec.refund_steps]
-            if spec.returning and spec.returning_until is None
-            else []
-        )
+        event_percents = []
+        if spec.returning and spec.returning_until is None:
+            event_percents = [step.percent for step in spec.refund_steps]
         is_purchase = numbered.fact.kind is not FactKind.REGISTRATION_RECEIVED
-        return (
-            f"{event_percents} was promised, not {promised}"
-            if is_purchase and len(promised) != len(event_percents)
-            else ""
-        )
+        if is_purchase and len(promised) != len(event_percents):
+            return f"{event_percents} was promised, not {promised}"
+        return ""
     if after.booking and after.source is Source.PUBLIC and state.events[numbered.fact.event].series:
         return ""  # in a partly paid course, the first occurrences bear the whole fee
     percent = max((step.percent for step in promised if numbered.log_time_ms < step.until_ms), default=0)

@@ -52,9 +52,9 @@ class ReservedSeatChecker:
 
     def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
         """Report differences from `stored`, the database's mapping of seats to ticket numbers."""
-        if differences := stored.items() ^ {
-            (seat, ticket.number) for seat, ticket in self._ticket_by_seat.items()
-        }:
+        expected = {(seat, ticket.number) for seat, ticket in self._ticket_by_seat.items()}
+        differences = stored.items() ^ expected
+        if differences:
             yield f"the ledger's spots differ from the tickets: {sorted(differences)[:5]}"
 
     def _tickets(self, order: Registration | None) -> list[Ticket]:
@@ -64,7 +64,8 @@ class ReservedSeatChecker:
 
     def _apply_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
         """Check rules 1, 3 and 4 for a changed order, and record the seats that it now occupies."""
-        before, self._orders[after.id] = self._orders.get(after.id), after
+        before = self._orders.get(after.id)
+        self._orders[after.id] = after
         old_seats = {ticket.number: str(ticket.seat) for ticket in self._tickets(before)}
         tickets = self._tickets(after)
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
@@ -76,21 +77,19 @@ class ReservedSeatChecker:
             # The order had no seats, as on the waitlist, so its stored seats were only requests.
             yield from self._check_choice(after, [ticket.seat for ticket in before.items])
         self._transferred_seats = [old_seats.get(fact.ticket_number or 0)]
-        requested = (
-            dict(zip(command.ticket_numbers, command.seats, strict=True))
-            if isinstance(command, ChangeSeats)
-            else {}
-        )
+        requested = {}
+        if isinstance(command, ChangeSeats):
+            requested = dict(zip(command.ticket_numbers, command.seats, strict=True))
         for seat in old_seats.values():
             self._ticket_by_seat.pop(seat, None)
         for ticket in tickets:
             old_seat = old_seats.get(ticket.number, "")
-            is_same_price_area = self._pool_by_seat.get(old_seat) == self._pool_by_type.get(
-                ticket.ticket_type
-            )
-            if is_same_price_area and ticket.seat != requested.get(ticket.number, old_seat):
+            is_same_pool = self._pool_by_seat.get(old_seat) == self._pool_by_type.get(ticket.ticket_type)
+            expected_seat = requested.get(ticket.number, old_seat)
+            if is_same_pool and ticket.seat != expected_seat:
                 yield f"ticket {ticket.number} went from {old_seat} to {ticket.seat} unasked"
-            if self._ticket_by_seat.setdefault(str(ticket.seat), ticket) is not ticket:
+            occupant = self._ticket_by_seat.setdefault(str(ticket.seat), ticket)
+            if occupant is not ticket:
                 yield f"spot {ticket.seat} has two tickets"
 
     def _check_choice(self, order: Registration, requested_seats: list[object]) -> Iterator[str]:
@@ -104,9 +103,8 @@ class ReservedSeatChecker:
                 for ticket in self._tickets(order)
                 if self._pool_by_type.get(ticket.ticket_type) == pool
             ]
-            free = {
-                seat for seat in self._pool_by_seat if self._pool_by_seat[seat] == pool
-            } - self._ticket_by_seat.keys()
+            pool_seats = {seat for seat, seat_pool in self._pool_by_seat.items() if seat_pool == pool}
+            free = pool_seats - self._ticket_by_seat.keys()
             requested_in_pool = [
                 requested_by_ticket[ticket.number] for ticket in party if ticket.number in requested_by_ticket
             ]
@@ -116,14 +114,17 @@ class ReservedSeatChecker:
                     ticket.seat != requested_by_ticket.get(ticket.number, ticket.seat) for ticket in party
                 ):
                     yield f"{order.id} did not get its free wishes"
-            elif self._longest_run([ticket.seat for ticket in party]) < len(party) <= self._longest_run(free):
+                continue
+            sits_apart = self._longest_run([ticket.seat for ticket in party]) < len(party)
+            if sits_apart and self._longest_run(free) >= len(party):
                 yield f"{order.id} sits apart without need"
 
     def _longest_run(self, seats: Collection[object]) -> int:
         """Return the length of the longest run of adjacent seats among `seats`."""
-        # Draw each row as text, such as "oo ooo", in which the longest word is the longest run.
-        rows = (
-            "".join("o" if cell and cell.key in seats else " " for cell in row.cells)
-            for row in self._hall.rows
-        )
-        return max(map(len, " ".join(rows).split()), default=0)
+        longest = 0
+        for row in self._hall.rows:
+            run = 0
+            for cell in row.cells:
+                run = run + 1 if cell and cell.key in seats else 0
+                longest = max(longest, run)
+        return longest

@@ -33,8 +33,9 @@ def reused_invoice_numbers(facts: Iterable[NumberedFact]) -> Iterator[str]:
     documents: dict[str, tuple[str, Invoice]] = {}
     for numbered in facts:
         registration = numbered.fact.registration
-        for invoice in (registration.invoices or ()) if registration is not None else ():
-            assert registration is not None
+        if registration is None:
+            continue
+        for invoice in registration.invoices or ():
             first_use = documents.setdefault(invoice.name, (registration.id, invoice))
             if first_use != (registration.id, invoice):
                 yield (

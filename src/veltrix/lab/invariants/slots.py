@@ -33,10 +33,13 @@ def wrong_slots(
     old_tickets = {ticket.number: ticket for ticket in before.active_tickets()} if before else {}
     tickets = after.active_tickets()
     if fact.kind in (FactKind.ADDON_CHOSEN, FactKind.REGISTRATION_MOVED):
-        expected = len(old_tickets) + (fact.kind is FactKind.ADDON_CHOSEN)
+        added_count = 1 if fact.kind is FactKind.ADDON_CHOSEN else 0
+        expected = len(old_tickets) + added_count
         if len(tickets) != expected:
             yield f"has {len(tickets)} seats instead of {expected}: a slot was lost"
-    for ticket in tickets if fact.kind is not FactKind.REGISTRATION_RECEIVED else ():
+    if fact.kind is FactKind.REGISTRATION_RECEIVED:  # transferred tickets bring their slots along
+        return
+    for ticket in tickets:
         old = old_tickets.get(ticket.number)
         if old is not None and old.slot == ticket.slot:
             continue
@@ -58,10 +61,11 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
     """Return the (day, minute of the day) pairs that the ticket's slot covers."""
     key, _, number = (ticket.slot or "").partition("/")
     for item in spec.programme:
-        if (row := item.slots) and row.key == key and int(number) not in row.closed:
-            first = (
-                int(item.time[:2]) * 60 + int(item.time[3:]) + row.offset_minutes(row.position(int(number)))
-            )
+        row = item.slots
+        if row and row.key == key and int(number) not in row.closed:
+            hour, minute = item.time.split(":")
+            row_start = int(hour) * 60 + int(minute)
+            first = row_start + row.offset_minutes(row.position(int(number)))
             return {(row.day or item.day, minute) for minute in range(first, first + row.minutes)}
     return set()
 
@@ -84,7 +88,8 @@ def check_private_slots(facts: Iterable[NumberedFact]) -> Iterator[str]:
         people = Counter(ticket.slot for ticket in order.tickets() if ticket.slot and order.status in SEATED)
         for slot, count in people.items():
             key, _, number = slot.partition("/")
-            if (row := rows.get((fact.event, key))) and int(number) not in row.closed:
+            row = rows.get((fact.event, key))
+            if row and int(number) not in row.closed:
                 is_shared = holders.setdefault((fact.event, slot), order.id) != order.id
                 if is_shared or count < row.min_people or len(people) > 1:
                     yield f"fact {numbered.partition}-{numbered.seq}: {slot} has no single whole group"

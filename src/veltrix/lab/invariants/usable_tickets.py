@@ -24,7 +24,10 @@ def unusable_tickets(
     existing = {(ticket.number, ticket.kind) for ticket in before.active_tickets()} if before else set()
     already_seated = {(ticket.number, ticket.kind) for ticket in _seated_tickets(before)}
     for ticket in _seated_tickets(after):
-        if (ticket.number, ticket.kind) in already_seated or (ends_ms := _ends_ms(spec, ticket)) is None:
+        if (ticket.number, ticket.kind) in already_seated:
+            continue
+        ends_ms = _ends_ms(spec, ticket)
+        if ends_ms is None:
             continue
         if not ends_ms:
             yield f"seat {ticket.number} gains a place although its time is cancelled"
@@ -33,7 +36,9 @@ def unusable_tickets(
 
 
 def _seated_tickets(order: Registration | None) -> list[Ticket]:
-    return [ticket for ticket in order.items if ticket.has_place] if order and order.status in SEATED else []
+    if not order or order.status not in SEATED:
+        return []
+    return [ticket for ticket in order.items if ticket.has_place]
 
 
 def _ends_ms(spec: EventSpec, ticket: Ticket) -> list[EventTime] | None:

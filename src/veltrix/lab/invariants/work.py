@@ -56,11 +56,14 @@ def misrecorded_transfers(
     """Check that an accepted bank transfer is recorded once and in full, and a refused one not at all."""
     recorded = Counter[str]()
     for registration in registrations:
-        for payment in registration.account.payments if registration.account else ():
+        if not registration.account:
+            continue
+        for payment in registration.account.payments:
             recorded[payment.reference] += payment.arrived_minor
     for transfer in transfers:
         allowed = {True: [transfer.amount_minor], False: [0], None: [0, transfer.amount_minor]}
-        if (recorded_minor := recorded[transfer.reference]) not in allowed[transfer.accepted]:
+        recorded_minor = recorded[transfer.reference]
+        if recorded_minor not in allowed[transfer.accepted]:
             yield (
                 f"{recorded_minor} are recorded for the bank transfer '{transfer.reference}' of "
                 f"{transfer.amount_minor} (accepted: {transfer.accepted})"

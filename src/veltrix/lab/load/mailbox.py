@@ -48,23 +48,23 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
     expected: dict[str, ExpectedMails] = {}
     for command in history.commands.values():
         answer = command.answer
-        so_far = expected.get(canonical_address(command.first.email), ExpectedMails(0, 0))
+        address = canonical_address(command.first.email)
+        so_far = expected.get(address, ExpectedMails(0, 0))
         if answer is None:  # unknown outcome: at most a waitlist mail and a promotion mail
-            expected[canonical_address(command.first.email)] = ExpectedMails(
-                so_far.minimum, so_far.maximum + 2
-            )
+            expected[address] = ExpectedMails(so_far.minimum, so_far.maximum + 2)
             continue
         if answer.refusal:
             continue
         minimum = maximum = 1
-        maximum += command.first.unpaid_ns / 1e6 >= limits.PAYMENT_REQUEST_DELAY_MS
+        if command.first.unpaid_ns / 1e6 >= limits.PAYMENT_REQUEST_DELAY_MS:
+            maximum += 1  # a payment request
         if command.first.kind is not Kind.CANCEL and answer.status == "waitlisted":
             final_status = status_by_registration.get(answer.registration)
-            minimum += final_status in ("confirmed", "held")
-            maximum += final_status != "waitlisted"
-        expected[canonical_address(command.first.email)] = ExpectedMails(
-            so_far.minimum + minimum, so_far.maximum + maximum
-        )
+            if final_status in ("confirmed", "held"):  # certainly promoted
+                minimum += 1
+            if final_status != "waitlisted":  # possibly promoted
+                maximum += 1
+        expected[address] = ExpectedMails(so_far.minimum + minimum, so_far.maximum + maximum)
     return expected
 
 
@@ -140,11 +140,8 @@ async def wait_for_mails(
         progress.reached(notified)
         if notified == len(expected_by_address) or time.monotonic() > deadline_s:
             await asyncio.sleep(_POLL_S)  # give surplus mails time to arrive
-            return list(
-                wrong_mail_counts(
-                    history, SpooledMail.read(*spools, address_cache=address_cache).sent_to(people)
-                )
-            )
+            spooled = SpooledMail.read(*spools, address_cache=address_cache).sent_to(people)
+            return list(wrong_mail_counts(history, spooled))
         await asyncio.sleep(_POLL_S)
 
 

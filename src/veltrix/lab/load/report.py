@@ -322,7 +322,9 @@ def _ms(value: float) -> str:
     """Format milliseconds in at most five characters, so that the table fits 80 columns."""
     if value >= 9_999.5:
         return f"{value / 1_000:.0f} s" if value >= 99_950 else f"{value / 1_000:.1f}s"
-    return f"{value:.{2 if value < 10 else 1 if value < 100 else 0}f}"
+    if value < 10:
+        return f"{value:.2f}"
+    return f"{value:.1f}" if value < 100 else f"{value:.0f}"
 
 
 def as_json(report: LoadReport) -> dict[str, Any]:

@@ -103,7 +103,10 @@ class Provider:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
         session = request.url.path.removeprefix(_PAGE_PATH)
-        response = await (self._page(request, session) if session in self.checkouts else self._api(request))
+        if session in self.checkouts:
+            response = await self._page(request, session)
+        else:
+            response = await self._api(request)
         await response(scope, receive, send)
 
     async def _page(self, request: Request, session: str) -> Response:
@@ -133,7 +136,8 @@ class Provider:
                 return self.checkouts[session].to_json()
             case "POST", "checkout", "sessions", session, "expire" if session in self.checkouts:
                 checkout = self.checkouts[session]
-                checkout.status = "expired" if checkout.status == "open" else checkout.status
+                if checkout.status == "open":
+                    checkout.status = "expired"
                 return checkout.to_json()
             case "POST", "refunds" if form["payment_intent"] in self.checkouts:
                 return _refund(self.checkouts[form["payment_intent"]], form)

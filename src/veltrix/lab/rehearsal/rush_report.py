@@ -1,4 +1,8 @@
-"""The results of `veltrix cluster rehearse --rush`, and their table."""
+"""Collects and prints the results of `veltrix cluster rehearse --rush`.
+
+In a rush, many simulated browsers order at once while a fault is injected. The table has a column for each
+fault, one for the cluster without a fault (the control), and one for a single machine.
+"""
 
 from __future__ import annotations
 
@@ -60,6 +64,9 @@ class RushResult:
         results = report.results
         browsers = len(report.visits)
         unserved = browsers - results[Result.TICKET]
+        failures = report.failures
+        if unserved:
+            failures = [*failures, f"{unserved} buyers have no ticket"]
         return cls(
             fault=fault,
             browsers=browsers,
@@ -69,13 +76,15 @@ class RushResult:
             median_wait_s=median(longest_wait_s([visit]) for visit in report.visits),
             longest_wait_s=longest_wait_s(report.visits),
             cpu_ms=None if report.server is None else report.per_person(report.server.cpu_s) * 1e3,
-            failures=(*report.failures, *([f"{unserved} buyers have no ticket"] if unserved else [])),
+            failures=tuple(failures),
         )
 
 
 def print_table(results: Sequence[RushResult], console: Console) -> None:
     """Print the worst figures of each fault, the comparison with one machine, and all failures."""
-    groups = {result.fault: [run for run in results if run.fault == result.fault] for result in results}
+    groups: dict[str, list[RushResult]] = {}
+    for result in results:
+        groups.setdefault(result.fault, []).append(result)
     headings = (Column(_HEADINGS.get(fault, fault.replace("-", " ")), justify="right") for fault in groups)
     table = Table(Column(no_wrap=True), *headings, box=SIMPLE_HEAD, padding=(0, 0, 0, 1), show_edge=False)
     table.add_row("runs", *(str(len(runs)) for runs in groups.values()))

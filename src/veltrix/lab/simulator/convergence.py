@@ -25,11 +25,9 @@ async def await_convergence(cluster: Cluster) -> list[str]:
     # `shop` holds the payment provider and the shared stores, in runs with online payments.
     if not pending and cluster.shop is not None and await cluster.shop.skip_a_day(cluster.clock.now_ms()):
         pending = await _await_work(cluster)
-    return (
-        [f"not converged {CONVERGENCE_TIMEOUT_S:.0f} simulated seconds after calm: {pending}"]
-        if pending
-        else []
-    )
+    if pending:
+        return [f"not converged {CONVERGENCE_TIMEOUT_S:.0f} simulated seconds after calm: {pending}"]
+    return []
 
 
 async def _await_work(cluster: Cluster) -> str:

@@ -54,7 +54,10 @@ class Script(msgspec.Struct):
 
     def steps(self, name: str) -> Iterator[Step]:
         for step in self.errands.get(name) or self.parts[name]:
-            yield from self.steps(step) if isinstance(step, str) else [step]
+            if isinstance(step, str):  # the name of a part
+                yield from self.steps(step)
+            else:
+                yield step
 
 
 @cache
@@ -97,7 +100,8 @@ class Errands:
                 getattr(self._cluster.shop.provider, action)(argument)
             for path, limit in step.at_most.items():
                 value = self._look_up(f"response.{path}", values)
-                if (number := len(value) if isinstance(value, list) else value) > limit:
+                number = len(value) if isinstance(value, list) else value
+                if number > limit:
                     self._cluster.defects.append(
                         f"errand {name} took effect twice: {path} is {number}, not {limit}"
                     )
@@ -134,15 +138,16 @@ class Errands:
     def _look_up(self, path: str, values: dict[str, Any]) -> Any:
         """Return a placeholder's value: a dotted path into `values`, or one of two tokens taken from URLs."""
         if path == "mailed_proof":  # the token of the link /a/TOKEN in the latest mail to `$mailbox`
-            mail = [
-                mail for mail in self._cluster.mailbox.sent.values() if mail.recipient == values["mailbox"]
-            ][-1]
+            sent = self._cluster.mailbox.sent.values()
+            mail = [mail for mail in sent if mail.recipient == values["mailbox"]][-1]
             text: Any = message_from_bytes(mail.content, policy=policy.default).get_body(("plain",))
             return re.findall(r"/a/([\w.~-]+)", text.get_content())[0]
         if path == "invitation_link":  # the token of the first invitation in the latest response
             return values["response"]["items"][0]["url"].rpartition("/")[2]
         value: Any = values
         for name in path.split("."):
-            if (value := value[int(name) if name.isdigit() else name]) is None:
+            key = int(name) if name.isdigit() else name
+            value = value[key]
+            if value is None:
                 raise LookupError(path)
         return value

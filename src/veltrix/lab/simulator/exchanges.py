@@ -58,7 +58,9 @@ class Exchange:
     """The scan's id, if the request is a ticket scan."""
 
     def __post_init__(self) -> None:
-        match self.path.split("/") if self.method == "POST" else ():
+        if self.method != "POST":
+            return
+        match self.path.split("/"):
             case _, _, "events", event, "registrations":
                 self.event = event
             case _, _, "registrations", link, "cancel" if not self.body:
@@ -167,10 +169,9 @@ def arrivals_by_partition(exchanges: Iterable[Exchange]) -> dict[int, list[Arriv
             continue
         first_s = first_sent_s.setdefault(exchange.key, exchange.sent_s)
         if exchange.place is not None and exchange.received_s is not None:
-            (partition, offset), times = exchange.place, (first_s, exchange.received_s)
-            arrivals[partition].append(
-                Arrival(offset, exchange.key, *(round(at_s * _NS_PER_S) for at_s in times))
-            )
+            partition, offset = exchange.place
+            sent_ns, answered_ns = round(first_s * _NS_PER_S), round(exchange.received_s * _NS_PER_S)
+            arrivals[partition].append(Arrival(offset, exchange.key, sent_ns, answered_ns))
     return arrivals
 
 
@@ -210,19 +211,9 @@ def _attempts_of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
     bodies: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in exchanges:
         bodies["" if is_same_body else repr(exchange.body)].append(exchange)
-    decided_bodies = (
-        []
-        if is_same_body
-        else [
-            body
-            for body, group in bodies.items()
-            if any(
-                read_value(request.status, request.answer)[1]
-                for request in group
-                if request.status is not None
-            )
-        ]
-    )
+    decided_bodies = []
+    if not is_same_body:
+        decided_bodies = [body for body, group in bodies.items() if any(map(_got_decision, group))]
     original_body = decided_bodies[0] if decided_bodies else next(iter(bodies))
     for body, group in bodies.items():
         for index, exchange in enumerate(group):
@@ -231,6 +222,13 @@ def _attempts_of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
             yield _attempt(
                 exchange, kind, exchange.body, retried=_gives_up(exchange) or index < len(group) - 1
             )
+
+
+def _got_decision(exchange: Exchange) -> bool:
+    if exchange.status is None:
+        return False
+    _, answer, _ = read_value(exchange.status, exchange.answer)
+    return bool(answer)
 
 
 def _gives_up(exchange: Exchange) -> bool:

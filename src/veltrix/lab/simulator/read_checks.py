@@ -108,7 +108,8 @@ def wrong_receipts(
         decision = exchange.answer.get("decision") if exchange.status in (200, 409) else None
         if decision is not None:
             place = decision["partition"], decision["offset"]
-            stored = partitions[place[0]].decisions[place[1]]
+            partition, offset = place
+            stored = partitions[partition].decisions[offset]
             refused = stored.refusal is not None
             if refused is not (exchange.status == 409):
                 yield f"{original.key} was told {exchange.status} at {place}, where {stored.outcome} stands"

@@ -35,9 +35,8 @@ class _Listener(logging.Handler):
         error = record.exc_info[1] if record.exc_info else None
         if error is not None:
             message += f": {type(error).__name__}: {error}"
-        if record.levelno >= logging.ERROR and not (
-            message.startswith(_PARTITION_STOPPED) and _LOG_BEHIND_TEXT in message
-        ):
+        is_transient = message.startswith(_PARTITION_STOPPED) and _LOG_BEHIND_TEXT in message
+        if record.levelno >= logging.ERROR and not is_transient:
             self._errors.append(message)
         if self._entries is not None:
             # `outside` stands for code that runs in no simulated process.

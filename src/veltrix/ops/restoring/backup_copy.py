@@ -47,9 +47,8 @@ class _Backup:
     @property
     def marker(self) -> Restoring:
         """The marker that identifies this backup in the data directory."""
-        return Restoring(
-            str(self.directory), "" if self.keys_directory == self.directory else str(self.keys_directory)
-        )
+        separate_keys = "" if self.keys_directory == self.directory else str(self.keys_directory)
+        return Restoring(str(self.directory), separate_keys)
 
     def check(self) -> None:
         """Raise `Mismatch` unless the backup is complete."""
@@ -112,9 +111,7 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
             copy_file(file, data.path / file.name)
             step("Copying", done + 1, len(files))
         copy_uploads(backup.directory, data.path)
-        if data.key_file.exists() and not cmp(
-            data.key_file, backup.keys_directory / MASTER_KEY, shallow=False
-        ):
+        if _has_other_master_key(data, backup):
             set_aside(data.key_file)
         copy_file(backup.keys_directory / MASTER_KEY, data.key_file)
         sync_directory(data.key_file.parent)
@@ -149,8 +146,14 @@ def _check_target(data: DataDirectory, backup: _Backup) -> None:
         raise Mismatch(
             f"{data.path} has data already; move it away, or choose another directory with --data{hint}"
         )
-    if data.key_file.exists() and not cmp(data.key_file, backup.keys_directory / MASTER_KEY, shallow=False):
+    if _has_other_master_key(data, backup):
         raise Mismatch(f"{data.key_file} is another key than the backup's; move it away")
+
+
+def _has_other_master_key(data: DataDirectory, backup: _Backup) -> bool:
+    return data.key_file.exists() and not cmp(
+        data.key_file, backup.keys_directory / MASTER_KEY, shallow=False
+    )
 
 
 def _is_interrupted_legacy_copy(data: DataDirectory, backup: _Backup) -> bool:

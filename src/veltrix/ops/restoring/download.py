@@ -173,10 +173,11 @@ def _download_other_databases(litestream: Litestream, staging: Path, step: Step)
         later = [number for number in reversed(available) if number >= target_transaction]
         if not later:
             raise Mismatch(f"the replica lacks the end of {name}; check replica.url and vault_replica.url")
-        litestream.restore(name, staging / name, later[0] if name == VAULT or not earlier else earlier[0])
+        transaction = later[0] if name == VAULT or not earlier else earlier[0]
+        litestream.restore(name, staging / name, transaction)
 
     names = litestream.files.keys() - {LOG}
-    in_turn = any(file.storage.has_few_connections for file in litestream.files.values())
-    with ThreadPoolExecutor(max_workers=1 if in_turn else None) as pool:
+    is_sequential = any(file.storage.has_few_connections for file in litestream.files.values())
+    with ThreadPoolExecutor(max_workers=1 if is_sequential else None) as pool:
         for done, _ in enumerate(pool.map(fetch, names), 1):
             step("Downloading", done, len(names))

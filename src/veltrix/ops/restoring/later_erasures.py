@@ -49,10 +49,9 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
     records = dict[str, bytes]()
     previous_id = -1
     try:
-        for first_id, last_id in [
-            *query_file(restored_log, log.KIND, "records", id_ranges_query),
-            (_MAX_ROW_ID, _MAX_ROW_ID),
-        ]:
+        restored_ranges = query_file(restored_log, log.KIND, "records", id_ranges_query)
+        # Read the gap before each range. The added last range covers everything after the restored rows.
+        for first_id, last_id in [*restored_ranges, (_MAX_ROW_ID, _MAX_ROW_ID)]:
             if first_id > previous_id + 1:
                 records |= _read_erasures(damaged_log, previous_id, first_id)
             previous_id = last_id

@@ -1,4 +1,8 @@
-"""Finds what people have refused since the backup: mails, the use of a consent, and keeping their data."""
+"""Finds the privacy requests made after a backup, so that `veltrix restore` can repeat them.
+
+These are suppressions (addresses that must get no more mails), withdrawn consents and erasures. They are
+found by comparing the restored data with the "later state", the surviving data that is newer than the backup.
+"""
 
 from __future__ import annotations
 
@@ -69,18 +73,19 @@ async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChang
     async for event, order in orders_of_all_events(ports.queries):
         if (later_order := await later_queries.registration(order.id)) is None:
             continue
-        for ticket in (None, *(ticket.number for ticket in order.guests(with_ended=True))):
-            payload, later_payload = (
-                payload_of(order, ticket).payload,
-                payload_of(later_order, ticket).payload,
-            )
+        guest_tickets = [ticket.number for ticket in order.guests(with_ended=True)]
+        for ticket in (None, *guest_tickets):  # None stands for the order's contact
+            payload = payload_of(order, ticket).payload
+            later_payload = payload_of(later_order, ticket).payload
             if payload == later_payload:
                 continue
             (person,) = await decrypt_payloads(ports.vault, event.id, [payload])
             (later,) = await decrypt_payloads(later_vault, event.id, [later_payload])
             time = format_timestamp(later_order.changed_ms)
-            form, since_ms = event.spec.form, order.changed_ms
-            if person and later and (times := _withdrawals(person, later, form, since_ms, time)):
+            if not (person and later):
+                continue
+            times = _withdrawals(person, later, event.spec.form, order.changed_ms, time)
+            if times:
                 text = f"withdraw the consent to {', '.join(times)} in {order.id}"
                 repeat = partial(_withdraw, comparison.session, order.id, ticket, person, times)
                 yield LaterChange(event.organizer, text, repeat)
@@ -89,7 +94,10 @@ async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChang
 def _withdrawals(
     person: Person, later: Person, form: Form, since_ms: int, default_time: str
 ) -> dict[str, str]:
-    """Return the time of each withdrawal, by consent. A ticket's next holder lacks consents without one."""
+    """Return the time of each withdrawal, by consent.
+
+    If the ticket has a new holder, a consent that is merely absent does not count as withdrawn.
+    """
     recorded = {consent.key: consent.withdrawn for consent in later.consents if consent.withdrawn}
     # A consent that was given anew was withdrawn in between, and a thief may have given it.
     known_times = {consent.time for consent in person.consents}
@@ -98,10 +106,11 @@ def _withdrawals(
         for consent in later.consents
         if consent.time not in known_times and (parse_instant(consent.time or "") or 0) > since_ms
     }
+    uninterrupted = given_consents(later, form) - renewed
+    ended = given_consents(person, form) - uninterrupted
+    is_same_holder = later.email == person.email
     return {
-        key: recorded.get(key, default_time)
-        for key in sorted(given_consents(person, form) - (given_consents(later, form) - renewed))
-        if key in recorded or later.email == person.email
+        key: recorded.get(key, default_time) for key in sorted(ended) if key in recorded or is_same_holder
     }
 
 

@@ -1,7 +1,8 @@
-"""Copies and opens the later state: the newest data of one machine that has survived beside its backup.
+"""Copies and opens the "later state" for `veltrix restore`: surviving data that is newer than the backup.
 
-That is the end of the replica, or the old data directory. Its databases are copied into the restored
-directory, so that the original never changes and an interrupted restore can go on without it. Any database
+The restore reads it to find changes made after the backup, such as revoked keys and erasures. It comes from
+the end of the replica, or from the old data directory. Its databases are copied into the restored directory,
+so that the original never changes and an interrupted restore can continue without the original. Any database
 may be missing or damaged, because that may be the reason for the restore.
 """
 
@@ -87,7 +88,8 @@ def copy_old_directory(data: DataDirectory, old: Path, step: Step) -> None:
 def download_replica_end(data: DataDirectory, replica: Replica, step: Step) -> None:
     """Take the later state from the replica, if that ends after the restored data. Raises `PortError`."""
     with sqlite.DataDirectoryLock(data.path), staging_directory(data) as staging:
-        litestream, later = replica.litestream(restorable_sessions(replica)[-1]), staging / "later"
+        litestream = replica.litestream(restorable_sessions(replica)[-1])
+        later = staging / "later"
         later.mkdir()
         download_latest(litestream, LOG, later)
         if _replicated_ms(later) <= _replicated_ms(data.path) or not _is_same_installation(data.path, later):
@@ -108,7 +110,7 @@ async def opened_later_state(data: DataDirectory) -> AsyncIterator[LaterState]:
     """Open the databases that are at least as new as the restored ones."""
     async with AsyncExitStack() as stack:
 
-        async def opened(name: str, open_file: Callable[[Path], Awaitable[_File]]) -> _File | None:
+        async def open_if_current(name: str, open_file: Callable[[Path], Awaitable[_File]]) -> _File | None:
             with suppress(PortError):
                 path = data.later / name
                 if path.is_file() and stamp_of(path).at_ms >= stamp_of(data.path / name).at_ms:
@@ -118,16 +120,16 @@ async def opened_later_state(data: DataDirectory) -> AsyncIterator[LaterState]:
             return None
 
         later = LaterState(until_ms=max(_stamped_ms(data.later), _replicated_ms(data.later)))
-        if keys := await opened("access.db", sqlite.AccessFile.open):
+        if keys := await open_if_current("access.db", sqlite.AccessFile.open):
             later.keys = SqlAccess(keys)
-        if members := await opened("members.db", sqlite.MembersFile.open):
+        if members := await open_if_current("members.db", sqlite.MembersFile.open):
             later.members = SqlMembers(members)
-        if settings := await opened("outreach.db", sqlite.OutreachFile.open):
+        if settings := await open_if_current("outreach.db", sqlite.OutreachFile.open):
             later.notification_settings = SqlNotificationSettings(settings)
-        if documents := await opened("documents.db", sqlite.DocumentsFile.open):
+        if documents := await open_if_current("documents.db", sqlite.DocumentsFile.open):
             later.documents = SqlDocuments(documents)
-        later.queries = await opened("ledger.db", partial(sqlite.SqliteLedger.open, read_only=True))
-        later.vault = await opened(VAULT, sqlite.SqliteVault.open)
+        later.queries = await open_if_current("ledger.db", partial(sqlite.SqliteLedger.open, read_only=True))
+        later.vault = await open_if_current(VAULT, sqlite.SqliteVault.open)
         if (data.later / LOG).is_file():
             later.read_erasures = partial(later_erasures, data.log, data.later / LOG)
         yield later

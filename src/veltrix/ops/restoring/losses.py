@@ -46,9 +46,12 @@ async def unreadable_data(config: Config) -> list[OpenItem]:
 async def report_lost_period(report: RestoreReport, session: RestoreSession) -> None:
     """Add the period since the backup to `report`, with the actions that organizers must redo."""
     returned = set(report.may_have_returned)
-    is_needed = {"erasures": ERASURES in returned, "revocations": bool(returned - {ERASURES})}
-    repeat = tuple(action for action in is_needed if is_needed[action])
+    repeat = []
+    if ERASURES in returned:
+        repeat.append("erasures")
+    if returned - {ERASURES}:
+        repeat.append("revocations")
     if restore := await session.foundation.stores.restores.last():
         since, until = format_timestamp(restore.lost_from_ms), format_timestamp(restore.restored_ms)
         earlier_since = format_timestamp(restore.backup_ms) if restore.own_backup_ms else None
-        report.lost_period = LostPeriod(since, until, repeat, earlier_since)
+        report.lost_period = LostPeriod(since, until, tuple(repeat), earlier_since)

@@ -58,7 +58,8 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
     # Invoices issued since the restore have their own number range, marked by a code such as `GJ4K7P-`.
     new_range = invoice_range(restore.restored_ms)
     async for event, order in orders_of_all_events(foundation.ports.queries):
-        if new_invoices := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
+        new_invoices = [invoice.name for invoice in order.invoices or () if invoice.range == new_range]
+        if new_invoices:
             text = f"invoice {new_invoices[-1]} may replace a lost one"
             report.open_items.append(_item("held_invoice", event, order, text, _HELD_INVOICE_REMEDY))
             if head := await stores.ledger.head(partition_of(event.id)):
@@ -72,13 +73,12 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
             with suppress(DecryptionError):  # `losses.py` reports undecryptable orders
                 (data,) = await decrypt_registrations(foundation.ports.vault, [order])
                 for answer in files_by_id(order, data).values():
-                    if not await foundation.stores.answer_files.verify_restored(
+                    if await foundation.stores.answer_files.verify_restored(
                         event.organizer, answer, order.id
                     ):
-                        text = f"the file {file_name(answer)} is missing"
-                        report.open_items.append(
-                            _item("missing_file", event, order, text, _MISSING_FILE_REMEDY)
-                        )
+                        continue
+                    text = f"the file {file_name(answer)} is missing"
+                    report.open_items.append(_item("missing_file", event, order, text, _MISSING_FILE_REMEDY))
 
 
 async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:

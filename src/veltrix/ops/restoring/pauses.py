@@ -90,8 +90,8 @@ async def paused_events(stores: ReadOnlyStores) -> list[OpenItem]:
     restores = RestoreStore(stores.documents)
     if await restores.last() is None:
         return []
-    return [
-        event_item(pause.value, event, _MESSAGES[pause], _RESUME_REMEDY)
-        for organizer in await stores.queries.organizers(limits.ORGANIZERS_CHECKED_MAX)
-        for event, pause in await restores.paused(stores.queries, organizer)
-    ]
+    items = []
+    for organizer in await stores.queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
+        for event, pause in await restores.paused(stores.queries, organizer):
+            items.append(event_item(pause.value, event, _MESSAGES[pause], _RESUME_REMEDY))
+    return items

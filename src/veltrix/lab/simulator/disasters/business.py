@@ -185,7 +185,10 @@ class DisasterWorkload:
         await self._confirm_refunds(random)
         await self.ask(random, path, {}, headers)
         files = await self.ask(random, path, None, headers, "GET")
-        for file in [file["id"] for file in files["items"] if file["state"] == "open"] if files else ():
+        if not files:
+            return
+        open_file_ids = [file["id"] for file in files["items"] if file["state"] == "open"]
+        for file in open_file_ids:
             transfers = await self.ask(random, f"{path}/{file}/transfers", None, headers, "GET")
             if transfers is None:
                 continue
@@ -200,7 +203,9 @@ class DisasterWorkload:
         """Tell Veltrix whether the bank has sent each refund that a restore left unconfirmed."""
         path = f"/v1/events/{self.offers.gala}/transfer-refunds"
         refunds = await self.ask(random, path, None, self.headers, "GET")
-        for refund in refunds["items"] if refunds else ():
+        if not refunds:
+            return
+        for refund in refunds["items"]:
             if refund["unconfirmed"] and refund["file"] is None:
                 is_sent = any(sent.registration == refund["registration"] for sent in self.bank_refunds)
                 body = {"sent": is_sent, "registrations": [refund["registration"]]}

@@ -124,8 +124,9 @@ class Restore:
         self._facts_before_restore = cluster.facts
         backup.restore(only_database=self._only_database)
         # An unfinished request loses its background job with the database, but the log keeps its commands.
-        for request in workload.requests[requests_before_backup:] if self._only_database else ():
-            request.job_was_lost = request.status is None
+        if self._only_database:
+            for request in workload.requests[requests_before_backup:]:
+                request.job_was_lost = request.status is None
         # The restore may have undone requests that were answered after the backup, so treat them as
         # unanswered.
         for request in (*unanswered, *workload.requests[requests_before_backup:]):

@@ -38,7 +38,7 @@ def _event(random: LightRandom) -> dict[str, Any]:
 
 
 def _random_slot(random: LightRandom, ticket_type: str) -> dict[str, Any]:
-    row = random.choice([key for key in _ROWS if _ROWS[key][1] == ticket_type])
+    row = random.choice([key for key, (_, row_type) in _ROWS.items() if row_type == ticket_type])
     return {"category": ticket_type, "slot": f"{row}/{1 + random.randrange(_SLOTS_PER_ROW)}"}
 
 
@@ -71,11 +71,8 @@ class Museum:
             entry_ticket_numbers = [
                 other["number"] for other in tickets if other["category"] == ticket["category"] == "std"
             ]
-            swap = {
-                "seat": ticket["number"],
-                "together": entry_ticket_numbers if roll < 0.55 else [],
-            } | _random_slot(random, ticket["category"])
-            await self._request(random, f"{path}/move", swap)
+            swap = {"seat": ticket["number"], "together": entry_ticket_numbers if roll < 0.55 else []}
+            await self._request(random, f"{path}/move", swap | _random_slot(random, ticket["category"]))
         elif roll < 0.85:
             await self._request(
                 random, f"{path}/addons", {"seat": tickets[0]["number"]} | _random_slot(random, "tour")
@@ -94,9 +91,8 @@ class Museum:
             for _ in range(random.choice([1, 2, 3]))
         ]
         contact = {"name": "Vic", "email": f"visitor{next(self._numbers)}@example.org"}
-        if created := await self._request(
-            random, f"{self._path}/registrations", {"contact": contact, "seats": tickets}
-        ):
+        body = {"contact": contact, "seats": tickets}
+        if created := await self._request(random, f"{self._path}/registrations", body):
             self._orders.append(created)
 
     async def _request(

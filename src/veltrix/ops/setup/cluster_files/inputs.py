@@ -75,7 +75,8 @@ def record_cluster(directory: Path, inputs: Inputs) -> None:
     The default is written first, because a cluster no longer counts as new once the hosts' file exists.
     """
     if inputs.adds_early_failover and not (directory / HOSTS_FILE).exists():
-        (path := directory / DEPLOYMENT_FILE).touch(mode=0o600)
+        path = directory / DEPLOYMENT_FILE
+        path.touch(mode=0o600)
         with path.open("a", encoding="utf-8") as file:
             file.write(("\n" if file.tell() else "") + "early_failover = true\n")
     write_private(directory, {HOSTS_FILE: "\n".join([*inputs.hosts, ""])})

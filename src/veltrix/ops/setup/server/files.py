@@ -64,9 +64,10 @@ def _is_unedited(name: str, text: str) -> bool:
 def _template_of(text: str) -> str:
     """Return the template from which release 1.0.0 wrote this file, by removing the filled-in values."""
     # The Caddyfile repeats its domain and upstream address in its comments.
-    if values := re.search(r'public_url = "https://(\S+)".* /tickets\* (\S+)', text, re.DOTALL):
-        text = re.sub(re.escape(values[1]) + r'(?="| \{)', EXAMPLE_DOMAIN, text)
-        return text.replace(values[2], EXAMPLE_UPSTREAM)
+    if match := re.search(r'public_url = "https://(\S+)".* /tickets\* (\S+)', text, re.DOTALL):
+        domain, upstream = match.groups()
+        text = re.sub(re.escape(domain) + r'(?="| \{)', EXAMPLE_DOMAIN, text)
+        return text.replace(upstream, EXAMPLE_UPSTREAM)
     # Only the first writable path counts, because the operator may have added the others.
     return re.sub(r'="-[^"]+"', "=", text)
 

@@ -63,8 +63,10 @@ def plan(
     """
     config = settings.config
     data = DataDirectory.of(config)
-    if has_domain and (missing := [name for name in PACKAGES if "ok installed" not in _package_status(name)]):
-        yield command("apt-get install --yes -o Dpkg::Options::=--force-confold", *missing)
+    if has_domain:
+        missing = [name for name in PACKAGES if "ok installed" not in _package_status(name)]
+        if missing:
+            yield command("apt-get install --yes -o Dpkg::Options::=--force-confold", *missing)
     yield from _system_steps(settings)
     yield from _settings_steps(settings, ask_password)
     has_caddy = has_domain or (config.http.public_url and _CADDYFILE.exists())
@@ -109,7 +111,8 @@ def _settings_steps(settings: SettingsChange, ask_password: Callable[[str, bool]
 
     for section, path in settings.passwords.items():
         yield Step(f"Ask for {section}.password, and write {path}", partial(write_password, section, path))
-    if lines := [f"{key} = {format_value(value, SETTINGS[key])}" for key, value in settings.changed.items()]:
+    if settings.changed:
+        lines = [f"{key} = {format_value(value, SETTINGS[key])}" for key, value in settings.changed.items()]
         yield Step(
             "\n      ".join([f"Set in {SYSTEM_FILE}:", *lines]),
             partial(write_file, SYSTEM_FILE, settings.text, _USER),
@@ -120,7 +123,9 @@ def _unit_files(config: Config) -> Iterator[Step]:
     for unit in ("veltrix.service", "veltrix-backup.service", "veltrix-backup.timer"):
         yield from file_steps(_UNITS / unit, (_SHARED / "systemd" / unit).read_text("utf-8"))
     directories = (config.data.directory, *replica_directories(config).values())
-    if writable_paths := " ".join(f'"-{path}"' for path in directories if path != DATA_DIRECTORY):
+    # The prefix "-" makes systemd ignore a path that does not exist.
+    writable_paths = " ".join(f'"-{path}"' for path in directories if path != DATA_DIRECTORY)
+    if writable_paths:
         for unit in ("veltrix", "veltrix-backup"):
             yield from file_steps(
                 _UNITS / f"{unit}.service.d/directories.conf", f"[Service]\nReadWritePaths={writable_paths}\n"

@@ -64,15 +64,13 @@ def plan_settings(
     requested |= {f"{section}.password_file": str(password_files[section]) for section in missing}
     parsed = {key: SETTINGS[key].kind.from_text(text) for key, text in requested.items()}
     changed = {key: value for key, value in parsed.items() if value != existing.get(key)}
-    passwords = {
-        section: path
-        for section, path in password_files.items()
-        if (section in missing and not path.exists())
-        or (
-            existing.get(f"{section}.password_file") == str(path)
-            and _LOGINS[section].intersection(changed if unattended else options)
-        )
-    }
+    touched_keys = changed if unattended else options
+    passwords = {}
+    for section, path in password_files.items():
+        is_first_password = section in missing and not path.exists()
+        is_stored = existing.get(f"{section}.password_file") == str(path)
+        if is_first_password or (is_stored and _LOGINS[section].intersection(touched_keys)):
+            passwords[section] = path
     document = tomlkit.parse(file.read_text("utf-8") if file.exists() else _HEADING)
     for key, value in changed.items():
         section, _, name = key.partition(".")
@@ -109,12 +107,10 @@ def _derived_sender(values: Mapping[str, str]) -> str:
 
 
 def _lacks_password(section: str, values: Mapping[str, Any]) -> bool:
-    needs_login = f"{section}.username" in values or values.get(f"{section}.url", "").startswith(
-        ("s3:", "sftp:")
-    )
-    return needs_login and not any(
-        f"{section}.{name}" in values for name in ("password", "password_file", "ssh_key_file")
-    )
+    url = values.get(f"{section}.url", "")
+    needs_login = f"{section}.username" in values or url.startswith(("s3:", "sftp:"))
+    has_secret = any(f"{section}.{name}" in values for name in ("password", "password_file", "ssh_key_file"))
+    return needs_login and not has_secret
 
 
 def _refuse_to_leave_data(old: str | None, new: Path) -> None:

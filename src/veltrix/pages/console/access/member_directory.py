@@ -18,8 +18,10 @@ class ConsoleMembers:
     async def member_name(self, member: str) -> str:
         """Return the member's name, or else their e-mail address. Return "" if the member was removed."""
         stored = await self._sign_ins.members.member(member)
-        profile = None if stored is None else self._sign_ins.profile(stored)
-        return "" if profile is None else profile.name or profile.email
+        if stored is None:
+            return ""
+        profile = self._sign_ins.profile(stored)
+        return profile.name or profile.email
 
     async def session_key(self, session: str) -> ApiKey | None:
         """The key with which a session's member uses the API; None after the session has ended."""

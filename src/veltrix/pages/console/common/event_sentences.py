@@ -59,21 +59,25 @@ class EventSentences:
         return self.say("until", time=self.before_start(hours)) if hours else self.say("until_start")
 
     def tickets(self) -> str:
-        return self._join_truncated(
-            f"{self.translated(ticket_type.title)} "
-            f"{self._fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)}"
-            if ticket_type.price.amount_minor
-            else self.say("free_ticket", title=self.translated(ticket_type.title))
-            for ticket_type in self._event.ticket_types
-            if ticket_type.addon_to is None
-        )
+        labels = []
+        for ticket_type in self._event.ticket_types:
+            if ticket_type.addon_to is not None:
+                continue
+            title = self.translated(ticket_type.title)
+            price = ticket_type.price
+            if price.amount_minor:
+                labels.append(f"{title} {self._fmt.money(price.amount_minor, price.currency)}")
+            else:
+                labels.append(self.say("free_ticket", title=title))
+        return self._join_truncated(labels)
 
     def sale_period(self) -> str:
         event = self._event
         zone = self._event.time_zone
         if len(event.windows) > 1:
             return self.say("periods", count=len(event.windows))
-        opens, closes = next(((window.opens_at, window.closes_at) for window in event.windows), (None, None))
+        opens = event.windows[0].opens_at if event.windows else None
+        closes = event.windows[0].closes_at if event.windows else None
         return self.say(
             "sale_from" if opens else "sale",
             who=self.say("with_code" if event.needs_access_code else "everyone"),
@@ -143,9 +147,9 @@ class EventSentences:
 
     def vat(self) -> str:
         rates = self.tax_rates_bp
-        return (
-            self.say("vat", rates=format_percents(rates, self._fmt.language)) if rates else self.say("no_vat")
-        )
+        if not rates:
+            return self.say("no_vat")
+        return self.say("vat", rates=format_percents(rates, self._fmt.language))
 
     def reminders(self) -> str:
         hours = limits.REMINDERS_DEFAULT_H if self._event.reminders is None else self._event.reminders

@@ -48,24 +48,24 @@ def refund_steps(fields: Fields) -> list[dict[str, Any]]:
 
 def refund_fields_by_pointer(fields: Fields) -> Fields:
     """Map the JSON pointers of the API's refund steps to the form fields that show their errors."""
-    return {
-        f"/refund_steps/{index}{suffix}": f"back.{row}.{name}"
-        for index, row in enumerate(_refund_steps_by_row(fields))
-        for suffix, name in (("", "percent"), ("/hours", "hours"))
-    }
+    field_names: Fields = {}
+    for index, row in enumerate(_refund_steps_by_row(fields)):
+        field_names[f"/refund_steps/{index}"] = f"back.{row}.percent"
+        field_names[f"/refund_steps/{index}/hours"] = f"back.{row}.hours"
+    return field_names
 
 
 def _refund_steps_by_row(fields: Fields) -> dict[int, dict[str, Any]]:
-    rows: dict[int, dict[str, Any]] = {
-        row: {
-            name: parse_count(fields.get(f"back.{row}.{name}", "").strip(" %"))
-            for name in ("hours", "percent")
-        }
-        for row in range(limits.REFUND_STEPS_MAX)
-        if fields.get(f"back.{row}.percent", "").strip(" %0")  # nothing remains of "", "0" or "0 %"
-    }
-    are_hours_valid = all(isinstance(step["hours"], int) for step in rows.values())
-    return dict(sorted(rows.items(), key=lambda item: -item[1]["hours"])) if are_hours_valid else rows
+    steps: dict[int, dict[str, Any]] = {}
+    for row in range(limits.REFUND_STEPS_MAX):
+        hours = fields.get(f"back.{row}.hours", "").strip(" %")
+        percent = fields.get(f"back.{row}.percent", "").strip(" %")
+        if percent.strip(" %0"):  # nothing remains of "", "0" or "0 %"
+            steps[row] = {"hours": parse_count(hours), "percent": parse_count(percent)}
+    if not all(isinstance(step["hours"], int) for step in steps.values()):
+        return steps
+    rows_by_deadline = sorted(steps, key=lambda row: -steps[row]["hours"])
+    return {row: steps[row] for row in rows_by_deadline}
 
 
 def unique_key(key: str, taken: set[str]) -> str:

@@ -108,14 +108,11 @@ def _unused_tabs(event: EventOut) -> set[str]:
     ]
     ticket_type_count = sum(ticket_type.addon_to is None for ticket_type in event.ticket_types)
     has_money = event.payment or any(ticket_type.price.amount_minor for ticket_type in event.ticket_types)
+    has_codes = event.access_codes or event.code_batches
     content_by_tab = {
         "slots": appointment_type_keys,
         "seating": event.hall,
-        "tickets": has_money
-        or admission_types
-        or ticket_type_count > 1
-        or event.access_codes
-        or event.code_batches,
+        "tickets": has_money or admission_types or ticket_type_count > 1 or has_codes,
         "payments": has_money,
     }
     return {tab for tab, has_content in content_by_tab.items() if not has_content}
@@ -132,7 +129,7 @@ class Navigation:
         self._fmt = fmt
         self._text = texts(fmt.language, "console")
         self._may_write = Scope.WRITE in SCOPES_BY_ROLE[member.role]
-        # /console/{section}/{id}/{page}
+        # The path is /console/{section}/{id}/{page}. Missing segments become empty strings.
         self._section, _, self._page = (*path.split("/")[2:], "", "", "")[:3]
 
     @property
@@ -167,11 +164,9 @@ class Navigation:
         if self._section in _TEAM_SECTIONS:
             return Header(title=self._text["nav"]["team"], tabs=self._team_tabs())
         tabs = self._organization_tabs()
-        return (
-            Header(title=self._text["nav"]["organizer"], tabs=tabs)
-            if any(tab.current for tab in tabs)
-            else None
-        )
+        if any(tab.current for tab in tabs):
+            return Header(title=self._text["nav"]["organizer"], tabs=tabs)
+        return None
 
     def series_header(self, whole_series: WholeSeries) -> Header:
         # One occurrence supplies the settings, such as the venue, that are shown for the whole series.
@@ -307,7 +302,8 @@ class Navigation:
         hidden = _unused_tabs(event) - {current}
         for tab in ("", *_TABS):
             # Without write access, door staff see only the check-in tab, and viewers see all other tabs.
-            if tab not in hidden and (self._may_write or (self._member.role is Role.DOOR) == (tab == "door")):
+            fits_role = tab == "door" if self._member.role is Role.DOOR else tab != "door"
+            if tab not in hidden and (self._may_write or fits_role):
                 label = self._text["tabs"][tab or "overview"]
                 yield Link(label, f"{base_path}/{tab}".rstrip("/"), current=tab == current)
 
@@ -343,14 +339,8 @@ class Navigation:
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", icon="copy", dialog=True)
             sells_passes = event.ticket_types[0].pass_terms
-            if not (
-                event.series
-                or event.days
-                or event.draw
-                or event.undated
-                or sells_passes
-                or event.status in _FINISHED_STATUSES
-            ):
+            is_unrepeatable = event.series or event.days or event.draw or event.undated or sells_passes
+            if not is_unrepeatable and event.status not in _FINISHED_STATUSES:
                 yield Link(
                     self._text["series"]["repeat"], f"{base_path}/repeat", icon="calendar", dialog=True
                 )

@@ -1,13 +1,14 @@
 """Reads and saves the presentation of an event, or of a whole series, for the console's forms.
 
-A presentation is what an event's pages show, but no business rule reads.
+A presentation is content that the event's pages show and that no business rule reads, such as speaker cards
+and instructions for ticket holders.
 """
 
 from __future__ import annotations
 
 import re
 from copy import deepcopy
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -20,6 +21,9 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.edit_conflicts import EditConflict, form_error_messages
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.text_edits import review_translations
+
+_POINTER_AFFIXES: Final = re.compile(r"^/(sections/\d+/(cards/\d+/)?)?|/values\b.*")
+"""What surrounds the field name in a JSON pointer such as `/sections/0/cards/2/text/values/en`."""
 
 
 class EditedPresentation:
@@ -56,7 +60,7 @@ class EditedPresentation:
         """Render a form whose fields are named like the end of their JSON pointers."""
         typed = problem.merge.fields if isinstance(problem, EditConflict) else submitted
         faults = {
-            re.sub(r"^/(sections/\d+/(cards/\d+/)?)?|/values\b.*", "", pointer): message
+            _POINTER_AFFIXES.sub("", pointer): message
             for pointer, message in form_error_messages(self._visitor, problem).items()
         }
         return self._visitor.page(

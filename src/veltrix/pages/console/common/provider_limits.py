@@ -34,7 +34,8 @@ def _prices(event: EventOut) -> Iterator[tuple[int, str]]:
     """
     tickets = [ticket_type for ticket_type in event.ticket_types if ticket_type.addon_to is None]
     has_free_ticket = any(not ticket.price.amount_minor for ticket in tickets)
-    for ticket_type in event.ticket_types if has_free_ticket else tickets:
+    candidates = event.ticket_types if has_free_ticket else tickets
+    for ticket_type in candidates:
         if ticket_type.price.amount_minor:
             # `minimum_minor` is the lowest amount if buyers choose the price themselves.
             yield ticket_type.minimum_minor or ticket_type.price.amount_minor, ticket_type.price.currency

@@ -37,15 +37,23 @@ async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
     # `plan.taken` is a bitmap with one bit per seat in plan order, the most significant bit first.
     bits = b64decode(plan.taken)
     hall = parse_hall(plan.hall) if plan.hall else Hall(())
-    taken = [seat for index, seat in enumerate(hall.seats.values()) if bits[index // 8] & 0x80 >> index % 8]
-    return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}
+    taken = [seat for index, seat in enumerate(hall.seats.values()) if _is_bit_set(bits, index)]
+    companions = [hall.companion_of(seat) for seat in taken]
+    return {seat.key for seat in (*taken, *companions) if seat}
+
+
+def _is_bit_set(bitmap: bytes, index: int) -> bool:
+    byte_index, bit_index = divmod(index, 8)
+    return bool(bitmap[byte_index] & (0x80 >> bit_index))
 
 
 async def free_seat_options(visitor: Visitor, event: EventOut) -> dict[str, list[tuple[str, str]]]:
     """Return the keys and labels of the free seats, by price area."""
+    if not event.hall:
+        return {}
     options: dict[str, list[tuple[str, str]]] = {}
     taken = await taken_seat_keys(visitor, event)
-    for key, seat in parse_hall(event.hall).seats.items() if event.hall else ():
+    for key, seat in parse_hall(event.hall).seats.items():
         if seat.is_for_sale and key not in taken:
             options.setdefault(seat.pool, []).append((key, reserved_seats_label([key], visitor.language)))
     return options
@@ -61,9 +69,8 @@ async def saved_halls(visitor: Visitor) -> list[SavedHall]:
     """Return the organizer's distinct seating plans, each labelled with an event that uses it."""
     query = replace(await member_query(visitor), having=EventTrait.SEATING_PLAN, distinct=True)
     halls = []
-    for event in await read_events(
-        visitor, replace(query, order=EventOrder.LATEST_START), limits.PAGE_MAX_ROWS
-    ):
+    latest_first = replace(query, order=EventOrder.LATEST_START)
+    for event in await read_events(visitor, latest_first, limits.PAGE_MAX_ROWS):
         label = f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.start, event.time_zone)}"
         halls.append(SavedHall(event.id, label, event.hall or ""))
     return halls

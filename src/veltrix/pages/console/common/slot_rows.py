@@ -1,4 +1,7 @@
-"""Reads an event's time slots from the API. A slot row is the slots of one programme item."""
+"""Reads an event's bookable time slots from the API, for the console's pages.
+
+A slot row is the sequence of slots of one programme item. A slot's key is `<row key>/<number>`.
+"""
 
 from __future__ import annotations
 
@@ -41,18 +44,25 @@ class SlotRowView(NamedTuple):
 
     @property
     def capacity(self) -> int:
-        """The row's places. As in `taken`, an exclusive slot counts as one booking."""
-        return sum(bool(slot.capacity) if self.settings.exclusive else slot.capacity for slot in self.slots)
+        """The row's places. An exclusive slot, which one order books as a whole, counts as one place."""
+        if self.settings.exclusive:
+            return sum(1 for slot in self.slots if slot.capacity)
+        return sum(slot.capacity for slot in self.slots)
 
     @property
     def taken(self) -> int:
-        return sum(bool(slot.taken) if self.settings.exclusive else slot.taken for slot in self.slots)
+        if self.settings.exclusive:
+            return sum(1 for slot in self.slots if slot.taken)
+        return sum(slot.taken for slot in self.slots)
 
 
 async def read_slot_rows(visitor: Visitor, event: EventOut) -> dict[str, SlotRowView]:
     """Return the event's non-empty slot rows, by key."""
     rows = {item.slots.key: SlotRowView(item, item.slots, []) for item in event.programme if item.slots}
-    for slot in (await visitor.api.read(SlotList, f"/v1/events/{event.id}/slots")).items if rows else ():
+    if not rows:
+        return {}
+    slots = await visitor.api.read(SlotList, f"/v1/events/{event.id}/slots")
+    for slot in slots.items:
         if slot.item in rows:
             rows[slot.item].slots.append(slot)
     return {key: row for key, row in rows.items() if row.slots}

@@ -47,7 +47,8 @@ class TextInJson(NamedTuple):
     def translate(self, language: str, translation: str) -> None:
         """Set or remove a translation. Outside lists, a merge patch needs null for a removal."""
         self.values[language] = translation or None
-        if not translation and any(map(str.isdigit, self.pointer.split("/"))):
+        is_inside_list = any(segment.isdigit() for segment in self.pointer.split("/"))
+        if not translation and is_inside_list:
             del self.values[language]
 
 
@@ -60,7 +61,8 @@ def texts_in(value: Any, pointer: str = "") -> Iterator[TextInJson]:
     ):
         yield TextInJson(pointer, value["default"], value["values"])
     elif isinstance(value, dict | list) and not pointer.endswith(("/former_choices", "/changes")):
-        for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+        children = value.items() if isinstance(value, dict) else enumerate(value)
+        for key, child in children:
             yield from texts_in(child, f"{pointer}/{key}")
 
 
@@ -159,4 +161,5 @@ def _outdated(current: object, patch: dict[str, Any]) -> Iterator[tuple[TextInJs
     for text in texts_in(patch):
         for translation in text.translations():
             if translation in originals and typed_text(text.original) not in originals[translation]:
-                yield text, translation[0]
+                language, _ = translation
+                yield text, language

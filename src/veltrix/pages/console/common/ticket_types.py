@@ -78,7 +78,10 @@ def step_groups(event: EventOut, chosen: Collection[str]) -> list[list[str]]:
     groups: list[list[str]] = []
     for ticket_type in ticket_types(event):
         is_partly_chosen = len({key in chosen for key in ticket_type.keys}) > 1
-        groups += [[key] for key in ticket_type.keys] if is_partly_chosen else [ticket_type.keys]
+        if is_partly_chosen:
+            groups += [[key] for key in ticket_type.keys]
+        else:
+            groups.append(ticket_type.keys)
     return groups
 
 
@@ -92,19 +95,17 @@ def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketTy
     successor_counts = Counter(ticket_type.after for ticket_type in by_key.values())
     pool_use_counts = Counter(pool for ticket_type in event.ticket_types for pool in ticket_type.pools)
     # A ticket type that several others follow cannot be a price step of just one of them.
-    previous_steps = {
-        key: step
-        for key, ticket_type in by_key.items()
-        if successor_counts[ticket_type.after] == 1
-        and (step := by_key.get(ticket_type.after or ""))
-        and _is_step_of(step, ticket_type, pool_use_counts)
-    }
+    previous_steps = {}
+    for key, ticket_type in by_key.items():
+        predecessor = by_key.get(ticket_type.after or "")
+        is_only_successor = successor_counts[ticket_type.after] == 1
+        if predecessor and is_only_successor and _is_step_of(predecessor, ticket_type, pool_use_counts):
+            previous_steps[key] = predecessor
     step_keys = {step.key for step in previous_steps.values()}
     types = []
     shared_pools = {venue_pool(event), *price_areas(event), *(day.key for day in event.days)}
-    shared_pools |= {
-        ONLINE_POOL for ticket_type in event.ticket_types if takes_online_seat(ticket_type.pools)
-    }
+    if any(takes_online_seat(ticket_type.pools) for ticket_type in event.ticket_types):
+        shared_pools.add(ONLINE_POOL)
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous_steps)
@@ -176,7 +177,9 @@ def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
     """Return the key of the shared pool that the ticket type's seats come from, or an empty string."""
     if takes_online_seat(ticket.last.pools):
         return ONLINE_POOL
-    return "" if not ticket.last.is_for_people else area_of(event, ticket) or venue_pool(event)
+    if not ticket.last.is_for_people:
+        return ""
+    return area_of(event, ticket) or venue_pool(event)
 
 
 def ticket_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[SteppedTicketType]) -> int:

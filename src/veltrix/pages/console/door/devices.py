@@ -94,7 +94,9 @@ class Devices:
 
     async def helper_for_occurrence(self, request: HttpRequest, helper: Helper, event: str) -> Helper | None:
         """Return the helper's device for another occurrence, if this browser has opened it."""
-        other = await self.find_helper(request, event) if _cookie_name(event) in cookies_of(request) else None
+        if _cookie_name(event) not in cookies_of(request):
+            return None
+        other = await self.find_helper(request, event)
         return other if other and other.device.value.name == helper.device.value.name else None
 
     async def join_occurrence(self, request: HttpRequest, helper: Helper, event: str) -> tuple[bytes, bytes]:
@@ -106,17 +108,14 @@ class Devices:
             return self.cookie(event, existing.secret, existing.device.value.until_ms)
         device = helper.device.value
         cached_event = await self._event_cache.find(event)
-        link = (
-            await self.access.links.get(cached_event.event.organizer, device.link)
-            if device.of_series
-            else None
-        )
+        link = None
+        if device.of_series:
+            link = await self.access.links.get(cached_event.event.organizer, device.link)
         if link is None or not await self.access.find_link(cached_event, link.value.secret):
             raise Problem("unknown_event")
         user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
-        return self.cookie(
-            event, await self.access.join(cached_event, link, device.name, user_agent), device.until_ms
-        )
+        secret = await self.access.join(cached_event, link, device.name, user_agent)
+        return self.cookie(event, secret, device.until_ms)
 
     def read_only_api(self, helper: Helper, request: HttpRequest) -> MemberApi:
         """Return an API client with read access to the event. Callers must filter what reaches the device."""

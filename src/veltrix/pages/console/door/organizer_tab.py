@@ -199,10 +199,8 @@ class DoorPages(PageGroup):
                 permissions = {
                     name: bool(fields.get(name)) for name in ("all_dates", "may_sell", "may_refund")
                 }
-                body, key = (
-                    {"label": fields.get("label", ""), "lists": lists, **permissions},
-                    fields.get("key", ""),
-                )
+                body = {"label": fields.get("label", ""), "lists": lists, **permissions}
+                key = fields.get("key", "")
                 link = await visitor.api.call(DoorLinkOut, "POST", f"{path}/doors", body, key=key)
                 return _render(
                     visitor, "door_link.html", event, link=link, qr=qr_code(link.url), changed=True
@@ -210,7 +208,8 @@ class DoorPages(PageGroup):
             if action == "end":  # revoke a link or a device
                 await visitor.api.delete(f"{path}/doors/{fields.get('door', '')}")
             elif action == "days":
-                if (recipient_count := await count_recipients(visitor, event)) and not has_confirmed(fields):
+                recipient_count = await count_recipients(visitor, event)
+                if recipient_count and not has_confirmed(fields):
                     return ask_confirmation(
                         visitor,
                         event,
@@ -305,9 +304,8 @@ def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:
     """Return a warning if the guest is early or late for their slots. Mirrors `offTime` in door.js."""
     now_ms = visitor.fmt.now_ms
     unfinished_slots = [slot for slot in slots if not is_reached(slot.ends_ms, now_ms)]
-    if not slots or any(
-        is_reached(slot.starts_ms, now_ms + limits.SLOT_EARLY_MS) for slot in unfinished_slots
-    ):
+    is_on_time = any(is_reached(slot.starts_ms, now_ms + limits.SLOT_EARLY_MS) for slot in unfinished_slots)
+    if not slots or is_on_time:
         return ""
     return str(visitor.text["doors"]["early" if unfinished_slots else "late"])
 

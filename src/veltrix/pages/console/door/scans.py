@@ -113,9 +113,8 @@ class Scanner:
         by_registration: dict[int | str, list[Scan]] = {}
         for scan in scans:
             # A scan that names no registration is grouped by its ticket number, or else runs alone.
-            by_registration.setdefault(scan.registration or scan.ticket_number or scan.scan_id, []).append(
-                scan
-            )
+            group = scan.registration or scan.ticket_number or scan.scan_id
+            by_registration.setdefault(group, []).append(scan)
 
         async def scan_sequentially(batch: list[Scan]) -> list[Result]:
             return [await self.scan(helper, scan) for scan in batch]
@@ -131,11 +130,10 @@ class Scanner:
             return await self._pay(helper, scan)
         event_id = helper.cached_event.event.id
         body: dict[str, Any] = {"scan_id": scan.scan_id, "scanned_at": scan.scanned_at, "undo": scan.undo}
-        body |= (
-            {"ticket": scan.ticket_code}
-            if scan.ticket_code
-            else {"seat": scan.ticket_number, "holder": scan.holder}
-        )
+        if scan.ticket_code:
+            body["ticket"] = scan.ticket_code
+        else:
+            body |= {"seat": scan.ticket_number, "holder": scan.holder}
         if scan.list:
             body["list"] = scan.list
         try:
@@ -200,10 +198,8 @@ class Scanner:
         )
         first_check_in = problem.members.get("checked_in")
         if first_check_in is not None:
-            conflict.first_device, conflict.first_ms = (
-                first_check_in.device,
-                parse_instant(first_check_in.time) or 0,
-            )
+            conflict.first_device = first_check_in.device
+            conflict.first_ms = parse_instant(first_check_in.time) or 0
             if conflict.scanned_ms < conflict.first_ms:  # this phone scanned first, but synced later
                 conflict.device, conflict.first_device = conflict.first_device, conflict.device
                 conflict.scanned_ms, conflict.first_ms = conflict.first_ms, conflict.scanned_ms

@@ -118,7 +118,8 @@ class _StepBuilder:
         yield self._step("tickets", tickets, f"{self._event_path}/tickets", dialog=False)
         if draw := await self._draw():
             yield draw
-        if questions := [text_of(question.label, self._visitor) for question in self._event.form.questions]:
+        questions = [text_of(question.label, self._visitor) for question in self._event.form.questions]
+        if questions:
             yield self._step(
                 "questions", ", ".join(questions), f"{self._event_path}/settings/questions", dialog=False
             )
@@ -249,9 +250,8 @@ class _StepBuilder:
         href = f"{self._event_path}/vat"
         sentences = self._sentences
         invoice_settings = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
-        if sentences.tax_rates_bp or (
-            invoice_settings and (invoice_settings.exempt or invoice_settings.receipts)
-        ):
+        may_omit_vat = invoice_settings and (invoice_settings.exempt or invoice_settings.receipts)
+        if sentences.tax_rates_bp or may_omit_vat:
             return self._step("vat", sentences.vat(), href)
         if lacks_exemption_reason(self._visitor, invoice_settings):
             return self._step("vat", self._words["no_reason"], href, "to_do", "add")

@@ -87,12 +87,8 @@ class ImportPages(PageGroup):
         if status_overrides := _mapped_statuses(statuses, fields):
             body["statuses"] = status_overrides
         unknown_ticket_names = _unknown_tickets(ticket_column)
-        if (
-            ticket_column
-            and unknown_ticket_names
-            and not ticket_column.field
-            and not unknown_ticket_names.keys() & fields.keys()
-        ):
+        was_asked = not unknown_ticket_names.keys().isdisjoint(fields)
+        if ticket_column and not ticket_column.field and unknown_ticket_names and not was_asked:
             # The API did not suggest this column, so the page has not asked for its ticket names yet.
             return await self._render_mapping_page(visitor, fields)
         type_key_by_name = {
@@ -176,12 +172,11 @@ def _statuses(upload: UploadOut, fields: Fields) -> dict[str, _Status]:
     column = _column(upload, fields, "status")
     if column is None:
         return {}
-    return {
-        f"status.{column.column}.{index}": _Status(
-            text, "" if meaning is None else meaning or _EXCLUDE_OPTION
-        )
-        for index, (text, meaning) in enumerate(column.statuses.items())
-    }
+    statuses = {}
+    for index, (text, meaning) in enumerate(column.statuses.items()):
+        suggested = _EXCLUDE_OPTION if meaning == "" else meaning
+        statuses[f"status.{column.column}.{index}"] = _Status(text, suggested or "")
+    return statuses
 
 
 def _mapped_statuses(statuses: dict[str, _Status], fields: Fields) -> dict[str, str]:

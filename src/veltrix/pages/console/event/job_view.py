@@ -84,9 +84,9 @@ def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
     params = job.order
     text = visitor.text
     name = text["bulk"].get(params.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
-    ticket_type = (
-        price_step_titles(visitor, event).get(params.get("category", "")) if "action" in params else ""
-    )
+    ticket_type = None
+    if "action" in params:
+        ticket_type = price_step_titles(visitor, event).get(params.get("category", ""))
     percent = params.get("percent") and f"{params['percent']}\N{NO-BREAK SPACE}%"
     return " · ".join(filter(None, (name, params.get("tag") or percent or ticket_type)))
 
@@ -118,10 +118,10 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     ]
     action = job.order.get("action")
     button_label = ""
-    if is_preview and (count := sum(job.counts.get(result, 0) for result in _CHANGING_RESULTS)):
-        button_label = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
-            count=count
-        )
+    change_count = sum(job.counts.get(result, 0) for result in _CHANGING_RESULTS)
+    if is_preview and change_count:
+        action_label = visitor.text["bulk"]["buttons"].get(action)
+        button_label = action_label or visitor.text["jobs"]["import"].format(count=change_count)
     consequences = list(_consequences(visitor, event, job)) if is_preview and action else []
     if consequences and action == Action.APPROVE:
         words = visitor.text["applications"]
@@ -129,15 +129,14 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         # There may be more applications than free seats, so say what happens to the rest.
         overflow_text = words["rest_waits" if event.waitlist else "rest_stays"]
         consequences.append(f"{seats_left(visitor, event, seats)}. {overflow_text}")
+    creates_holds = is_preview and any(_is_held(person, event) for person in accepted_people)
     return JobView(
         kind=kind,
         title=job_title(visitor, event, job),
         status=job_status(visitor, job),
         has_ended=job.status in _ENDED_STATUSES,
         consequences=consequences,
-        hold_warning=_hold_warning(visitor, event)
-        if is_preview and any(_is_held(person, event) for person in accepted_people)
-        else "",
+        hold_warning=_hold_warning(visitor, event) if creates_holds else "",
         notable=notable_page.items,
         planned=[row for row in planned_page.items if not row.explanation],
         has_more=bool(notable_page.next_cursor or planned_page.next_cursor),
@@ -164,11 +163,9 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         or "unused" in params
         or (params["action"] == Action.RETURN_PART and event.status == "cancelled")
     )
-    if job.total and (
-        hint := words["hints"].get(
-            "return_part_cancelled" if is_partial_cancellation_refund else params["action"]
-        )
-    ):
+    hint_key = "return_part_cancelled" if is_partial_cancellation_refund else params["action"]
+    hint = words["hints"].get(hint_key)
+    if job.total and hint:
         yield hint
     # An action that names a ticket type discontinues that type.
     if params.get("category") and job.total:

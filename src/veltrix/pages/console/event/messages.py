@@ -112,7 +112,10 @@ class MessagePages(PageGroup):
         since = datetime.fromisoformat(whole_series.now).date() - timedelta(days=_SERIES_MESSAGES_PAST_DAYS)
         query = {"from": since, "limit": _SERIES_MESSAGES_DATES_MAX}
         occurrences = (await api.read(SeriesDatePage, f"{whole_series.api_path}/dates", **query)).items
-        for path in (f"/v1/events/{occurrence.event}" for occurrence in occurrences if occurrence.event):
+        for occurrence in occurrences:
+            if not occurrence.event:
+                continue
+            path = f"/v1/events/{occurrence.event}"
             if messages := (await api.read(MessagePage, f"{path}/messages")).items:
                 event = await api.read(EventOut, path)
                 rows += [await _summary(visitor, event, message) for message in messages]
@@ -137,9 +140,8 @@ class MessagePages(PageGroup):
             return await _form(visitor, event, fields_of(view.message, event) | {"when": "now"})
         greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(visitor, event)}
         options = {"guests": "1", "dates": visitor.query.get("dates", "")}
-        return await _form(
-            visitor, event, ({} if selection == default_selection(event) else selection) | greetings | options
-        )
+        recipients = {} if selection == default_selection(event) else selection
+        return await _form(visitor, event, recipients | greetings | options)
 
     @console_form("/events/{event}/messages/new", "writeMessage", Scope.WRITE)
     async def write(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -175,14 +177,13 @@ class MessagePages(PageGroup):
             return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", people=0)
         # DELETE stops a message once sending has begun, and deletes it before that. Skip the request if
         # the form is stale, and the effect would not be the one that the member asked for.
-        if stopping == (message.status in ("sending", "sent")):
+        has_begun = message.status in ("sending", "sent")
+        if stopping == has_begun:
             await visitor.api.delete(_path(visitor))
         base = f"/console/events/{visitor.event_id}/messages"
-        return (
-            visitor.redirect(f"{base}/{message.id}", "message_stopped")
-            if stopping
-            else visitor.redirect(base, "deleted")
-        )
+        if stopping:
+            return visitor.redirect(f"{base}/{message.id}", "message_stopped")
+        return visitor.redirect(base, "deleted")
 
 
 async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:
@@ -219,9 +220,12 @@ async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | N
     except Problem as problem:
         return await _form(visitor, event, fields, problem, message=message)
     is_scheduled = body["send"] and body["send"]["when"] != "now"
-    success_key = (
-        "message_draft" if action == "draft" else "message_planned" if is_scheduled else "message_sent"
-    )
+    if action == "draft":
+        success_key = "message_draft"
+    elif is_scheduled:
+        success_key = "message_planned"
+    else:
+        success_key = "message_sent"
     return visitor.redirect(f"/console/events/{event.id}/messages/{saved.message.id}", success_key)
 
 
@@ -410,16 +414,20 @@ async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -
 async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
     words = message.texts[_locale(visitor, event, message)]
     status = "unsent" if message.unsent else _status(message)
+    if message.earlier:
+        recipients = visitor.text["news"]["earlier"]
+    else:
+        recipients = await describe_selection(visitor, event, message.to)
+    if message.dates:
+        dates = visitor.text["messages"]["dates"][message.dates]
+    else:
+        dates = visitor.fmt.day(event.start, event.time_zone, short=True)
     return MessageSummary(
         message=message,
         subject=words.subject_with_title(text_of(event.title, visitor)),
-        group=visitor.text["news"]["earlier"]
-        if message.earlier
-        else await describe_selection(visitor, event, message.to),
+        group=recipients,
         status=Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
-        dates=visitor.text["messages"]["dates"][message.dates]
-        if message.dates
-        else visitor.fmt.day(event.start, event.time_zone, short=True),
+        dates=dates,
     )
 
 
