@@ -219,7 +219,9 @@ def in_copy_order(files: Iterable[Path]) -> list[Path]:
     def rank(path: Path) -> tuple[int, str]:
         if path.name in _COPIED_FIRST:
             return 0, path.name
-        return (2 + _COPIED_LAST.index(path.name) if path.name in _COPIED_LAST else 1), path.name
+        if path.name in _COPIED_LAST:
+            return 2 + _COPIED_LAST.index(path.name), path.name
+        return 1, path.name
 
     return sorted(files, key=rank)
 

@@ -123,7 +123,8 @@ async def examine_all(
         add(await examine_maintenance(config))
     else:
         disk_ok = not config.data.directory.is_dir() or add(_check_disk(config.data.directory))
-        if has_data := add(_check_data_directory(config)) and disk_ok:
+        has_data = add(_check_data_directory(config)) and disk_ok
+        if has_data:
             add(await examine_progress(config))
             add(await examine_rules(config))
             add(await examine_problems(config))

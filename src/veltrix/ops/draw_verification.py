@@ -183,10 +183,8 @@ def verify(
     result = Verification(weaknesses=weaknesses_of(proof, is_test=is_test), late_ms=late_ms(proof))
     requested_seats = {} if faults[Check.LIST] else dict(map(_parse_line, lines))
     requested_seats.pop("removed", None)
-    result.seats, result.seats_outside_draw = (
-        requested_seats.pop("seats", ()),
-        requested_seats.pop("outside", ()),
-    )
+    result.seats = requested_seats.pop("seats", ())
+    result.seats_outside_draw = requested_seats.pop("outside", ())
     if proof.secret is not None and not any(faults.values()):
         result.seed = protocol.seed(proof.secret, proof.list_hash, proof.signature)
         result.order = protocol.drawn_order(result.seed, requested_seats)

@@ -52,9 +52,10 @@ class Loss:
             return f"{self.organizer}, {self.event}: the event's hash key is missing"
         if self.record:
             return f"{self.organizer}: cannot decrypt {self.record}"
-        description = (
-            "personal data" if self.owner == "person" else ", ".join(self.invoices) or "requested invoice"
-        )
+        if self.owner == "person":
+            description = "personal data"
+        else:
+            description = ", ".join(self.invoices) or "requested invoice"
         return f"{self.organizer}, order {self.order}, {self.registration}: cannot decrypt {description}"
 
 

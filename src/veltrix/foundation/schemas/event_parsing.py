@@ -82,6 +82,7 @@ def parse_event_spec(
     payment = body.payment or None
     batches = tuple(parse_code_batches(body.code_batches or [], faults))
     uses_current_code_rules = bool(codes or batches) and not _keeps_legacy_codes(current, codes, batches)
+    has_locked_ticket_type = any(ticket_type.needs_code for ticket_type in body.ticket_types)
     spec = EventSpec(
         slug=body.slug,
         title=parse_text("/title", body.title, faults),
@@ -104,8 +105,7 @@ def parse_event_spec(
         form=_parse_form(body.form, faults, current),
         access_codes=codes,
         reminders=None if body.reminders is None else tuple(body.reminders),
-        codes_by_ticket_type=uses_current_code_rules
-        or any(ticket_type.needs_code for ticket_type in body.ticket_types),
+        codes_by_ticket_type=uses_current_code_rules or has_locked_ticket_type,
         code_batches=batches,
         payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
         check_in_lists=_parse_check_in_lists(body, faults),

@@ -218,11 +218,15 @@ def parse_discounts(bodies: Iterable[QuantityDiscountBody]) -> tuple[QuantityDis
 
 def discounts_out(spec: EventSpec, shown: Container[str]) -> list[QuantityDiscountBody]:
     """Return the quantity discounts, restricted to the ticket types in `shown`."""
-    return [
-        QuantityDiscountBody(discount.min_tickets, discount.percent, discount.all_tickets, keys)
-        for discount in spec.quantity_discounts
-        if (keys := [key for key in discount.ticket_types if key in shown]) or not discount.ticket_types
-    ]
+    bodies = []
+    for discount in spec.quantity_discounts:
+        keys = [key for key in discount.ticket_types if key in shown]
+        is_for_all_types = not discount.ticket_types
+        if keys or is_for_all_types:
+            bodies.append(
+                QuantityDiscountBody(discount.min_tickets, discount.percent, discount.all_tickets, keys)
+            )
+    return bodies
 
 
 def parse_full_refund(
@@ -231,8 +235,10 @@ def parse_full_refund(
     """Return the offer of a full refund until this time. If the time is unchanged, the existing offer is
     kept, and with it who is eligible."""
     existing = None if current is None else current.full_refund
-    if text is None or (existing is not None and text == format_timestamp(existing.until_ms)):
-        return None if text is None else existing
+    if text is None:
+        return None
+    if existing is not None and text == format_timestamp(existing.until_ms):
+        return existing
     until_ms = parse_instant(text)
     if until_ms is None:
         faults.append(FieldFault("/full_refund_until", "no_time"))

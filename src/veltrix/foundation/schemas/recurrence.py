@@ -185,10 +185,9 @@ def _ever_applies(endless_rule: str, starts: datetime) -> bool:
 
 def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
     """Return the pattern of a valid rule. An unspecified weekday, day or month is taken from `starts`."""
-    month_days, positions, months = (
-        frozenset(int(number) for number in parts.get(name, "").split(",") if number)
-        for name in ("BYMONTHDAY", "BYSETPOS", "BYMONTH")
-    )
+    month_days = _numbers(parts.get("BYMONTHDAY", ""))
+    positions = _numbers(parts.get("BYSETPOS", ""))
+    months = _numbers(parts.get("BYMONTH", ""))
     weekdays = {
         (int(day[:-2] or 0), WEEKDAY_CODES.index(day[-2:]))
         for day in parts.get("BYDAY", "").split(",")
@@ -205,6 +204,10 @@ def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
     if frequency == "YEARLY":
         months = months or frozenset({starts.month})
     return Pattern(frequency, frozenset(weekdays), month_days, positions, months)
+
+
+def _numbers(comma_separated: str) -> frozenset[int]:
+    return frozenset(int(number) for number in comma_separated.split(",") if number)
 
 
 def local_until(text: str, zone: str) -> datetime:

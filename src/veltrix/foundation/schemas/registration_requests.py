@@ -356,11 +356,12 @@ def check_limits(
             text = str(answer).strip()
             if answer is None or _answer_fault(question, answer):
                 continue
-            value = (
-                _age(text, starts_local)
-                if is_age
-                else float(number if (number := answer_number(text)) is not None else text)
-            )
+            value: float
+            if is_age:
+                value = _age(text, starts_local)
+            else:
+                number = answer_number(text)
+                value = float(text if number is None else number)
             if is_age and value < 0:
                 yield FieldFault(pointer, "born_later")
             elif minimum is not None and value < minimum:

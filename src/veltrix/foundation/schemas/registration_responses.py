@@ -402,6 +402,10 @@ def registration_out(
     """
     confirmed = registration.status is RegistrationStatus.CONFIRMED
     deadline, entry = registration.hold_deadline_ms, registration.entry
+    overdue_since_ms = registration.overdue_since_ms
+    entry_body: EntryOut | UnsetType = UNSET
+    if entry is not UNSET:
+        entry_body = EntryOut(entry_id(registration.id), entry.listed, entry.place, entry.withdrew_late)
     return RegistrationOut(
         id=registration.id,
         event=registration.event,
@@ -411,15 +415,13 @@ def registration_out(
             _ticket_out(registration, ticket, signer if confirmed else None) for ticket in registration.items
         ],
         hold_deadline=None if deadline is None else format_timestamp(deadline),
-        overdue_since=format_timestamp(missed_ms) if (missed_ms := registration.overdue_since_ms) else UNSET,
+        overdue_since=format_timestamp(overdue_since_ms) if overdue_since_ms else UNSET,
         waitlist_ahead=waitlist_ahead,
         version=registration.version,
         decided_at=format_timestamp(registration.decided_ms),
         test_mode=registration.is_test_mode or UNSET,
         needs_mail_code=needs_mail_code(registration) or UNSET,
-        entry=UNSET
-        if entry is UNSET
-        else EntryOut(entry_id(registration.id), entry.listed, entry.place, entry.withdrew_late),
+        entry=entry_body,
     )
 
 
@@ -563,7 +565,9 @@ def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
 
 def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
     """Add the waitlist position of each waiting add-on; `addons_ahead` is by ticket number."""
-    for ticket in body.items if addons_ahead else ():
+    if not addons_ahead:
+        return
+    for ticket in body.items:
         ticket.waitlist_ahead = addons_ahead.get(ticket.number, UNSET)
 
 

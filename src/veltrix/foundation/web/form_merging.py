@@ -46,8 +46,10 @@ def field_hashes(fields: Mapping[str, str], version: object = "") -> str:
 def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> MergeResult:
     """Merge the submitted fields into the currently stored ones. In a conflict `fields` has the submitted
     value."""
-    # Parse "version=3 title=9f2c…". `[::2]` takes the parts before and after the equals sign.
-    seen_hashes = dict(pair.rpartition("=")[::2] for pair in submitted.get(SEEN, "").split())
+    seen_hashes = {}
+    for pair in submitted.get(SEEN, "").split():  # such as "version=3 title=9f2c…"
+        name, _, value = pair.rpartition("=")
+        seen_hashes[name] = value
     # Without hashes for the submitted version, every field counts as changed by this user. If the form has no
     # version either, conflicts are not checked.
     hashes_valid = VERSION in seen_hashes and seen_hashes[VERSION] == submitted.get(VERSION, "")
@@ -104,7 +106,9 @@ def _current_field_name(
     if not key:  # a new row goes after the existing ones
         existing_rows = sum(f"{prefix}{row}.key" in submitted for row in range(int(number)))
         return f"{prefix}{len(rows[prefix]) + int(number) - existing_rows}.{suffix}", ""
-    return (f"{prefix}{rows[prefix][key]}.{suffix}", key) if key in rows[prefix] else (None, key)
+    if key not in rows[prefix]:
+        return None, key
+    return f"{prefix}{rows[prefix][key]}.{suffix}", key
 
 
 def _normalized(text: str) -> str:

@@ -31,11 +31,11 @@ async def read_multipart(request: HttpRequest, max_bytes: int) -> tuple[dict[str
     require_media_type(content_type, (_MULTIPART,))
     body = b"\r\n" + await request.file(max_bytes)
     parse = HeaderParser().parsestr
-    boundary = (
-        parse("Content-Type: " + content_type.decode("latin-1")).get_boundary("").encode("ascii", "replace")
-    )
+    content_type_header = parse("Content-Type: " + content_type.decode("latin-1"))
+    boundary = content_type_header.get_boundary("").encode("ascii", "replace")
     texts, files = {}, {}
-    for part in body.split(b"\r\n--" + boundary, limits.UPLOAD_FIELDS_MAX)[1:-1]:
+    pieces = body.split(b"\r\n--" + boundary, limits.UPLOAD_FIELDS_MAX)
+    for part in pieces[1:-1]:  # without what precedes the first boundary and follows the last
         head, _, content = part.partition(b"\r\n\r\n")
         headers = parse(head[:_UPLOAD_HEADERS_MAX_BYTES].lstrip().decode("utf-8", "replace"))
         field = str(headers.get_param("name", "", "content-disposition"))

@@ -69,9 +69,8 @@ class Crowd:
             raise ClientError(f"{len(self.visits):,} people in lockstep need as many connections")
         self._has_waited_for_slot = False
         # In a closed loop, a visitor arrives only when another leaves, so waiting for a slot is not latency.
-        self._is_closed_loop = not (options.over_s or load.open_loop) and self._wanted_concurrent < len(
-            self.visits
-        )
+        has_schedule = options.over_s or load.open_loop
+        self._is_closed_loop = not has_schedule and self._wanted_concurrent < len(self.visits)
         self._lockstep = lockstep
         self._may_enter = options.admit
         host = Target.of(options.proxy or load.url)

@@ -80,7 +80,9 @@ class Visit:
 
     def wait_s(self, until_ns: int) -> float:
         """Return how long the visitor has waited until this time, without the time at the provider."""
-        return (until_ns - self.arrived_ns - sum(self.provider_ns[1::2]) + sum(self.provider_ns[::2])) / 1e9
+        reached_ns, left_ns = self.provider_ns[::2], self.provider_ns[1::2]
+        at_provider_ns = sum(left_ns) - sum(reached_ns)
+        return (until_ns - self.arrived_ns - at_provider_ns) / 1e9
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,11 +149,10 @@ class Visitor:
                 page = await self._pay_at_provider()
             elif page.form is not None and submitted_forms < _FORMS_MAX:
                 submitted_forms += 1
-                page = await (
-                    self._place_order(page, page.form)
-                    if page.form.places_order
-                    else self._choose_tickets(page.form)
-                )
+                if page.form.places_order:
+                    page = await self._place_order(page, page.form)
+                else:
+                    page = await self._choose_tickets(page.form)
             elif page.result in RESULTS_WITH_ORDER:
                 await self._stay_on_own_page(page)
             elif page.result is not None:
@@ -363,7 +364,9 @@ class Visitor:
     async def _open_line_stream(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
         self._set_seat_poll_interval(_FAST_POLL_S)
         response = await self._browser.listen(Step.LINE, f"{queue_status['location']}/stream")
-        return await (self._wait_in_line if response.is_stream else self._poll_decision)(queue_status)
+        if response.is_stream:
+            return await self._wait_in_line(queue_status)
+        return await self._poll_decision(queue_status)
 
     async def _poll_decision(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
         errors = 0
@@ -375,10 +378,8 @@ class Visitor:
                 response = await self._browser.fetch(
                     Step.LINE, queue_status["location"], "Prefer: wait=10\r\n"
                 )
-                reply, retry_after_s = (
-                    self._parse_reply(response),
-                    float(response.headers.get(b"retry-after", 0)),
-                )
+                reply = self._parse_reply(response)
+                retry_after_s = float(response.headers.get(b"retry-after", 0))
                 if response.status == 202 or reply.get("type", "").endswith(_OUTAGES):
                     errors = 0
                 elif "decision" in reply:

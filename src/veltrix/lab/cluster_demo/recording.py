@@ -133,7 +133,12 @@ class Recording:
         ]
         errors = sum(visit.result is not Result.TICKET for visit in visits)
         wait_s = longest_wait_s(visits)
-        has_failed = errors or phase.until_s == inf
+        if errors or phase.until_s == inf:
+            verdict = "FAIL"
+        elif wait_s > phase.goal_s:
+            verdict = "SLOW"
+        else:
+            verdict = "PASS"
         return [
             phase.title,
             "" if phase.takeover_s is None else f"{phase.takeover_s:.0f} s",
@@ -141,5 +146,5 @@ class Recording:
             str(errors),
             f"{wait_s:.1f} s",
             f"{phase.goal_s:g} s",
-            "FAIL" if has_failed else "SLOW" if wait_s > phase.goal_s else "PASS",
+            verdict,
         ]

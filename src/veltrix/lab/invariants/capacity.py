@@ -133,10 +133,10 @@ class _EventModel:
         """Return how many seats these tickets take from each pool."""
         need: _Need = {}
         for ticket in tickets:
-            for pool in (
-                *self.pools_by_ticket_type.get(ticket.ticket_type, ()),
-                *((ticket.slot,) if ticket.slot else ()),
-            ):
+            pools = self.pools_by_ticket_type.get(ticket.ticket_type, ())
+            if ticket.slot:  # a time slot counts as one more pool
+                pools = (*pools, ticket.slot)
+            for pool in pools:
                 need[pool] = need.get(pool, 0) + 1
         return need
 
@@ -210,7 +210,8 @@ class CapacityModel:
         There must be none at the end of a run. There must also be none after a command has freed seats,
         unless a later `ContinuePromotions` command promotes them.
         """
-        for model in self.models.values() if not event else [self.models[event]]:
+        models = [self.models[event]] if event else self.models.values()
+        for model in models:
             waitlist = model.event.spec.waitlist
             promotes_after_close = (
                 model.event.status is EventStatus.CLOSED
@@ -343,14 +344,11 @@ def _check_change(
         yield from _check_check_in(fact, before, after)
     elif after.status is not before.status:
         transferred_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets_and_donations()
-        must_verify_new_address = (fact.reason, before.status, after.status) == (
-            ADDRESS_CORRECTED,
-            _ENTERED,
-            _UNVERIFIED,
+        is_ended_by_transfer = transferred_all and after.status is RegistrationStatus.CANCELLED
+        must_verify_new_address = (
+            fact.reason == ADDRESS_CORRECTED and before.status is _ENTERED and after.status is _UNVERIFIED
         )
-        if not must_verify_new_address and (
-            not transferred_all or after.status is not RegistrationStatus.CANCELLED
-        ):
+        if not must_verify_new_address and not is_ended_by_transfer:
             yield f"from {before.status} to {after.status}"
     deadline_ms = min(before.hold_deadline_ms or 0, ends_ms)
     if fact.kind in (FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED) and now_ms < deadline_ms:
@@ -366,12 +364,14 @@ def _check_initial_state(fact: Fact, after: Registration) -> Iterator[str]:
 
 def _check_approval(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check that an approved application gets an initial status, and a new arrival only if waitlisted."""
-    if before.status not in (
-        _APPLIED,
-        RegistrationStatus.DECLINED,
-    ) or after.status is not _INITIAL_STATUS.get(fact.kind):
+    was_application = before.status in (_APPLIED, RegistrationStatus.DECLINED)
+    if not was_application or after.status is not _INITIAL_STATUS.get(fact.kind):
         yield f"from {before.status} to {after.status}: only applications are approved"
-    if after.arrival <= before.arrival if after.status is _WAITLISTED else after.arrival != before.arrival:
+    if after.status is _WAITLISTED:
+        has_right_arrival = after.arrival > before.arrival
+    else:
+        has_right_arrival = after.arrival == before.arrival
+    if not has_right_arrival:
         yield f"it is {after.status} with arrival {after.arrival}, after {before.arrival}"
 
 
@@ -406,7 +406,9 @@ def _check_ins(ticket: Ticket) -> int:
 
 def _check_check_in_limits(model: _EventModel, fact: Fact, after: Registration) -> Iterator[str]:
     """Check that nobody comes in more often than a check-in list allows."""
-    for ticket in after.items if fact.kind is FactKind.TICKET_CHECKED_IN else ():
+    if fact.kind is not FactKind.TICKET_CHECKED_IN:
+        return
+    for ticket in after.items:
         for visits in ticket.visits or ():
             check_in_list = model.event.spec.check_in_list(visits.list_key)
             if any(row.key == visits.list_key for row in model.event.spec.slot_rows):
@@ -474,7 +476,8 @@ def _waiter_with_priority(model: _EventModel, need: _Need, drawn_arrival: int | 
             if other.arrival < drawn_arrival and _overlap(other.need, need) and model.fits(other.need):
                 return other.registration
         elif model.rules_version < Since.WAITLIST_BY_POOL:
-            if _overlap(other.need, need) if strict else model.fits(other.need):
+            has_priority = _overlap(other.need, need) if strict else model.fits(other.need)
+            if has_priority:
                 return other.registration
         elif _overlap(other.need, need) and (
             (strict and _shares_insufficient_pool(model, other.need, need))

@@ -142,8 +142,11 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
                     registrations.add(after.id)
         if after.tickets() and not _has_price(after):
             refund.to_reduce.discard(after.id)
-    if before is not None and (day_keys := _refunded_days(after)[len(_refunded_days(before)) :]):
-        yield from _wrong_reductions(course, day_keys, before, after)
+    if before is None:
+        return
+    newly_refunded_days = _refunded_days(after)[len(_refunded_days(before)) :]
+    if newly_refunded_days:
+        yield from _wrong_reductions(course, newly_refunded_days, before, after)
 
 
 def _wrong_reductions(
@@ -172,7 +175,9 @@ def _wrong_reductions(
 
 def _missed_reductions(course: _Course) -> Iterator[str]:
     """Report registrations that were never reduced for a refunded day, unless the event is cancelled."""
-    for key, refund in course.refunds.items() if course.event.status is not EventStatus.CANCELLED else ():
+    if course.event.status is EventStatus.CANCELLED:
+        return
+    for key, refund in course.refunds.items():
         for registration in sorted(refund.to_reduce - refund.reduced):
             if course.registrations[registration].status in ACTIVE:
                 yield f"{registration} was never reduced for {key}"

@@ -144,7 +144,9 @@ def check_online(
             yield f"{provider_minor - accounted_minor} of {payment} is neither for a ticket nor returned"
         elif provider_minor < accounted_minor:
             yield f"{accounted_minor - provider_minor} of {payment} counts for a ticket, and was not paid"
-        for registration, amount_minor in shares if payment not in failed_refunds else ():
+        if payment in failed_refunds:
+            continue
+        for registration, amount_minor in shares:
             status = registration.status
             is_rebooked_to_cancelled_event = (
                 _was_rebooked(registration) and registration.event in cancelled_events

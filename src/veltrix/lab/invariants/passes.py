@@ -32,10 +32,16 @@ def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if current is None:
             continue
         latest[current.id] = current
-        if current.pass_state and len(current.pass_state.uses) > (
-            bought := total_visits(specs[current.event], current)
-        ):
-            yield f"{current.id}: {len(current.pass_state.uses)} visits are used, and {bought} were bought"
+        if current.pass_state:
+            used = len(current.pass_state.uses)
+            bought = total_visits(specs[current.event], current)
+            if used > bought:
+                yield f"{current.id}: {used} visits are used, and {bought} were bought"
+    yield from _unmatched_visits(latest, cancelled)
+
+
+def _unmatched_visits(latest: dict[str, Registration], cancelled: set[str]) -> Iterator[str]:
+    """Match each used visit with one pass and one registration. `cancelled` has the cancelled events' ids."""
     orders_by_visit: dict[str, list[Registration]] = defaultdict(list)
     for registration in latest.values():
         if (

@@ -63,8 +63,7 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
     for item in spec.programme:
         row = item.slots
         if row and row.key == key and int(number) not in row.closed:
-            hour, minute = item.time.split(":")
-            row_start = int(hour) * 60 + int(minute)
+            row_start = int(item.time[:2]) * 60 + int(item.time[3:])  # the time is "HH:MM"
             first = row_start + row.offset_minutes(row.position(int(number)))
             return {(row.day or item.day, minute) for minute in range(first, first + row.minutes)}
     return set()

@@ -204,8 +204,10 @@ def group_by_fault(results: Iterable[Result]) -> list[Row]:
     order = list(FAULTS_BY_NAME)
     groups = defaultdict(list)
     for result in results:
+        # The keys sort the highest load first, and early failover before its absence.
         load = -result.api_clients_per_s, -result.browsers_per_s
-        groups[*load, order.index(result.fault), not result.has_early_failover].append(result)
+        key = (*load, order.index(result.fault), not result.has_early_failover)
+        groups[key].append(result)
     return [Row(groups[key]) for key in sorted(groups)]
 
 

@@ -142,9 +142,11 @@ class Shop:
         body: Json = {"contact": {"name": "Buyer", "email": email}, "payment": "online", **options}
         tickets = [{"category": "ticket"}]
         if len(events) == 1:
-            path, body["seats"] = f"/v1/events/{events[0]}/registrations", tickets
+            path = f"/v1/events/{events[0]}/registrations"
+            body["seats"] = tickets
         else:
-            path, body["dates"] = "/v1/bookings", [{"event": event, "seats": tickets} for event in events]
+            path = "/v1/bookings"
+            body["dates"] = [{"event": event, "seats": tickets} for event in events]
         return await self.send_until_decided("POST", path, body, public=True)
 
     async def order(self, events: Sequence[str], email: str, **options: object) -> list[str]:

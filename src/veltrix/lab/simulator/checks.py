@@ -447,7 +447,9 @@ async def _history(
     spec, kinds = view.event.spec, {fact.fact.kind for fact in facts}
     capacities: dict[str, set[int]] = defaultdict(set)
     for fact in facts:
-        for pool in fact.fact.event_after.spec.pools if fact.fact.event_after is not None else ():
+        if fact.fact.event_after is None:
+            continue
+        for pool in fact.fact.event_after.spec.pools:
             capacities[pool.key].add(pool.capacity)
     is_stable = all(len(values) == 1 for values in capacities.values()) and not any(
         ticket_type.addon_to is not None for ticket_type in spec.ticket_types
@@ -650,10 +652,12 @@ async def _decryptable_people(run: FinishedRun, event: str, partition: int) -> l
     for record in await _all_records(engines.log, partition):
         envelope = decode_command(record.value)
         guests = envelope.body.guests if isinstance(envelope.body, Register) else None
+        if envelope.event != event:
+            continue
         if isinstance(envelope.body, IssueInvoice):
             continue  # invoices outlive an erasure
         payloads = [envelope.payload, *(guest.payload for guest in guests or () if guest is not None)]
-        for payload in payloads if envelope.event == event else ():
+        for payload in payloads:
             if payload is not None:
                 keys = await engines.vault.keys([payload.key_id])
                 person = decrypt_payload(payload, event, keys.get(payload.key_id))

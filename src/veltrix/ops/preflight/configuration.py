@@ -122,12 +122,8 @@ def _check_http(config: Config) -> Iterator[Finding]:
         )
     trusted = [ip_network(network) for network in http.trusted_proxies]
     loopback_addresses = [ip_address("127.0.0.1"), ip_address("::1")]
-    if (
-        is_https
-        and trusted
-        and is_loopback(http.host)
-        and not any(address in network for address in loopback_addresses for network in trusted)
-    ):
+    trusts_loopback = any(address in network for address in loopback_addresses for network in trusted)
+    if is_https and trusted and is_loopback(http.host) and not trusts_loopback:
         yield danger(
             "trusted_proxies",
             "http.trusted_proxies",
@@ -254,9 +250,8 @@ def _check_single_addresses(config: Config) -> Iterator[Finding]:
         ("postgres.vault_hosts", vault_hosts),
         ("etcd.endpoints", config.etcd.endpoints),
     ):
-        if len(addresses) < 2 and not (
-            key == "postgres.vault_hosts" and vault_hosts == config.postgres.hosts
-        ):
+        is_already_checked = key == "postgres.vault_hosts" and vault_hosts == config.postgres.hosts
+        if len(addresses) < 2 and not is_already_checked:
             yield advice(
                 "one_address",
                 key,

@@ -164,9 +164,9 @@ def _check_access(node: Node, name: str) -> Iterator[Finding]:
     unencrypted = []
     for listener in settings.get("listeners", "").split(","):
         protocol, _, address = listener.partition("://")
-        if "SSL" not in protocols.get(protocol, protocol).replace("SASL_SSL", "SSL") and (
-            remote_endpoints([address]) or address.startswith(":")
-        ):
+        is_encrypted = "SSL" in protocols.get(protocol, protocol)
+        binds_all_interfaces = address.startswith(":")
+        if not is_encrypted and (remote_endpoints([address]) or binds_all_interfaces):
             unencrypted.append(listener)
     if unencrypted:
         yield danger(
@@ -190,18 +190,14 @@ def _check_topic(
     config: Config, topic: Topic, expected_settings: dict[str, str], *, is_command_log: bool
 ) -> Iterator[Finding]:
     if not topic.exists:
-        yield danger(
-            "topic_missing",
-            f"the topic {topic.name}",
-            "missing",
-            "all requests get 503, and no process can start without it"
-            if is_command_log
-            else "no process can start without it",
-            f"for a new cluster {PREPARE_REMEDY}; if the topic was lost, restore it or "
-            f"replace it: {LOST_LOG_REMEDY}"
-            if is_command_log
-            else PREPARE_REMEDY,
-        )
+        consequence, remedy = "no process can start without it", PREPARE_REMEDY
+        if is_command_log:
+            consequence = "all requests get 503, and no process can start without it"
+            remedy = (
+                f"for a new cluster {PREPARE_REMEDY}; if the topic was lost, restore it or "
+                f"replace it: {LOST_LOG_REMEDY}"
+            )
+        yield danger("topic_missing", f"the topic {topic.name}", "missing", consequence, remedy)
         return
     durable = topic.name != f"{config.kafka.topic_prefix}.replies"
     if topic.replicas < 2 and durable:

@@ -192,8 +192,9 @@ def _check_synchronous_standbys(server: Server, standby_names: str, name: str) -
     """
     match = re.fullmatch(r"\s*(?:(?:ANY|FIRST)?\s*(\d+)\s*\((.*)\)|(.*))\s*", standby_names, re.IGNORECASE)
     assert match is not None, "the last alternative matches everything"
-    needed = int(match[1] or 1)
-    listed = [part.strip().strip('"').lower() for part in (match[2] or match[3] or "").split(",")]
+    count, names_in_brackets, bare_names = match.groups()
+    needed = int(count or 1)
+    listed = [part.strip().strip('"').lower() for part in (names_in_brackets or bare_names or "").split(",")]
     connected = [standby for standby in server.standbys if "*" in listed or standby.lower() in listed]
     if len(connected) < needed:
         yield danger(
@@ -225,9 +226,12 @@ def _commit_levels(server: Server) -> Iterator[tuple[str, str]]:
 def _check_roles(server: Server, database: str) -> Iterator[Finding]:
     role = server.role
     if role.superuser or role.owns_schemas or role.privileges:
-        privilege = (
-            "superuser" if role.superuser else "owner" if role.owns_schemas else ", ".join(role.privileges)
-        )
+        if role.superuser:
+            privilege = "superuser"
+        elif role.owns_schemas:
+            privilege = "owner"
+        else:
+            privilege = ", ".join(role.privileges)
         yield danger(
             "powerful_role",
             f"the role {role.name} ({database})",

@@ -1,7 +1,9 @@
-"""Finds the access that the restored data grants and the later state does not.
+"""Finds the access that was revoked after a backup, so that `veltrix restore` can revoke it again.
 
-A revoked credential is always revoked again, because its replacement costs little, and it may be the one that
-was stolen. Removals can be skipped. Nothing that the later state has granted is taken over.
+Each function compares the restored data with the "later state", the surviving data that is newer than the
+backup, and yields the changes to repeat. A revoked credential is always revoked again, because it is cheap to
+replace and may have been stolen. A removal (`comparison.removal`), such as that of a member, can be skipped.
+Access that was granted after the backup is never copied.
 """
 
 from __future__ import annotations
@@ -39,10 +41,11 @@ async def removed_members(comparison: Comparison) -> AsyncIterator[LaterChange]:
         changes = [
             (member, _member_change(comparison, member, await later.member(member.id))) for member in team
         ]
-        of_owners = [change for member, change in changes if member.role is Role.OWNER]
-        repeated = [change for change in of_owners if change and not change.skipped]
-        if repeated and len(repeated) == len(of_owners):
-            max(repeated, key=lambda change: change.origin).skipped = "the last owner"
+        owner_changes = [change for member, change in changes if member.role is Role.OWNER]
+        repeated = [change for change in owner_changes if change and not change.skipped]
+        if repeated and len(repeated) == len(owner_changes):
+            latest = max(repeated, key=lambda change: change.origin)
+            latest.skipped = "the last owner"
         for _, change in changes:
             if change:
                 yield change
@@ -116,9 +119,9 @@ async def revoked_invitations(comparison: Comparison) -> AsyncIterator[LaterChan
             text = f"revoke an invitation to {view.event.spec.slug}"
             # An invitation also ends with its event, and with the erasure of its person.
             indirect = comparison.origin(organizer, "erasePerson", "deleteEvent", event=event_id)
-            for number in sorted(
-                await _numbers(restored, organizer, event_id) - await _numbers(later, organizer, event_id)
-            ):
+            restored_numbers = await _numbers(restored, organizer, event_id)
+            later_numbers = await _numbers(later, organizer, event_id)
+            for number in sorted(restored_numbers - later_numbers):
                 direct = comparison.origin(organizer, "revokeInvitation", target=str(number), event=event_id)
                 repeat = partial(removal.remove, view.event, number)
                 yield comparison.removal(organizer, text, repeat, direct if direct.at_ms else indirect)

@@ -192,15 +192,14 @@ async def _unmatched_transfer_items(
             if _is_in_period(payment, restore.backup_ms, restore.holds_until_ms)
         ]
         events = events_by_organizer.get(organizer, [])
-        count = sum(
-            _is_in_period(payment, restore.backup_ms, restore.restored_ms)
-            or (
-                payment.value.reason is Reason.NO_REFERENCE
-                and payer is not None
-                and any(find_payment_references(payer.text, event) for event in events)
-            )
-            for payment, payer in zip(payments, await store.payers(payments), strict=True)
-        )
+        count = 0
+        for payment, payer in zip(payments, await store.payers(payments), strict=True):
+            if _is_in_period(payment, restore.backup_ms, restore.restored_ms):
+                count += 1
+            elif payment.value.reason is Reason.NO_REFERENCE and payer is not None:
+                has_lost_reference = any(find_payment_references(payer.text, event) for event in events)
+                if has_lost_reference:
+                    count += 1
         if count:
             message = f"{count} bank transfer(s) are unclear"
             items.append(
@@ -299,13 +298,10 @@ async def submit(
 
 async def _count_awaited_transfers(queries: Queries, event: Event, restore: Restore) -> int:
     """Count the orders from before the restore that still await a bank transfer."""
-    return sum(
-        [
-            registration.decided_ms < restore.restored_ms
-            async for registrations in _awaiting_transfer(queries, event)
-            for registration in registrations
-        ]
-    )
+    count = 0
+    async for registrations in _awaiting_transfer(queries, event):
+        count += sum(registration.decided_ms < restore.restored_ms for registration in registrations)
+    return count
 
 
 async def _awaiting_transfer(queries: Queries, event: Event) -> AsyncIterator[list[Registration]]:

@@ -19,7 +19,9 @@ async def cut(context: FaultContext, random: Random, fault: str, *, inward: bool
     network = context.cluster.network
     host = context.random_host(random)
     engines = [name for name in ENGINES if random.random() < 0.6] or [ENGINES[0]]
-    direction = "both ways" if inward and outward else "inward" if inward else "outward"
+    direction = "inward" if inward else "outward"
+    if inward and outward:
+        direction = "both ways"
     context.record(fault, f"{host.name} {direction} from {', '.join(engines)}")
     network.cut(host.name, inward=inward, outward=outward, others=engines)
     try:

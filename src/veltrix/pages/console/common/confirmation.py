@@ -91,6 +91,8 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     texts = visitor.text["questions"]
     mail_notice = _mail_notice(visitor, fields, name, people)
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
+    # The question's parts, such as its title, become template variables. `{told}` says who gets a mail.
+    parts = {part: text.format(told=mail_notice, who=who, money=money) for part, text in texts[name].items()}
     return visitor.page(
         "confirmation.html",
         event=event,
@@ -110,7 +112,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         page_before=back_url,
         preview=preview,
         choice_text=texts["choices"][choice].format(money=money, who=who) if choice else "",
-        **{part: text.format(told=mail_notice, who=who, money=money) for part, text in texts[name].items()},
+        **parts,
     )
 
 
@@ -138,11 +140,13 @@ async def count_recipients(
 async def _count_join_link_recipients(visitor: Visitor, event: EventOut, join_url: str | None) -> int:
     """Count the orders that are mailed a new link to join. For a whole series, this is an upper bound."""
     if join_url and is_hybrid(event) and not event.id.startswith(SERIES):
-        online_keys = (
-            await visitor.api.read(PresentationOut, presentation_path(event.id))
-        ).join_ticket_types or []
-        online_types = [each for each in ticket_types(event) if each.key in online_keys]
-        if keys := ",".join(key for each in online_types for key in each.keys):
+        presentation = await visitor.api.read(PresentationOut, presentation_path(event.id))
+        online_keys = presentation.join_ticket_types or []
+        price_step_keys = []
+        for ticket_type in ticket_types(event):
+            if ticket_type.key in online_keys:
+                price_step_keys += ticket_type.keys
+        if keys := ",".join(price_step_keys):
             query = {"q": " ", "status": "confirmed", "category": keys}  # only a search has a total
             page = await visitor.api.read(
                 RegistrationPage, f"/v1/events/{event.id}/registrations", **query, limit=1
@@ -198,23 +202,15 @@ async def next_settings_confirmation(
             return "new_join_url", attendees
     # A new closing time of the draw concerns only the people who have entered it.
     old_draw, new_draw = current.get("draw"), changes.get("draw")
-    if (
-        old_draw
-        and new_draw
-        and old_draw["closes_at"] != new_draw["closes_at"]
-        and "move_draw" not in confirmed
-    ):
+    moves_draw = old_draw and new_draw and old_draw["closes_at"] != new_draw["closes_at"]
+    if moves_draw and "move_draw" not in confirmed:
         entrants = await count_recipients(visitor, event, ["entered"])
         if entrants:
             return "move_draw", entrants
-    return next(
-        (
-            (name, people)
-            for name, applies in needed_confirmations.items()
-            if applies and name not in confirmed
-        ),
-        None,
-    )
+    for name, applies in needed_confirmations.items():
+        if applies and name not in confirmed:
+            return name, people
+    return None
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:

@@ -101,9 +101,8 @@ def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[st
     counts = Counter(title for keys in key_groups for title in {titles[key] for key in keys})
     for ticket_type in event.ticket_types:
         if counts[titles[ticket_type.key]] > 1:
-            titles[ticket_type.key] += (
-                f" ({visitor.fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)})"
-            )
+            price = visitor.fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)
+            titles[ticket_type.key] += f" ({price})"
     return titles
 
 
@@ -113,7 +112,9 @@ def ticket_type_title(visitor: Visitor, event: EventOut, ticket_type: TicketType
     if ticket_type.addon_to is None or not items:
         return text_of(ticket_type.title, visitor)
     names = [*dict.fromkeys(text_of(item.title, visitor) for item in items)]
-    return ", ".join(names if len(names) <= _LISTED_TITLES_MAX else [*names[:_LISTED_TITLES_MAX], "…"])
+    if len(names) > _LISTED_TITLES_MAX:
+        names = [*names[:_LISTED_TITLES_MAX], "…"]
+    return ", ".join(names)
 
 
 def localize_text(text: dict[str, Any], visitor: Visitor) -> str:

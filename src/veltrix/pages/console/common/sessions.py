@@ -205,11 +205,9 @@ class SignIns:
         member, sponsors = await self.members.member(member_id), sponsors_of(link)
         if member is None or await self.owners_among(sponsors) != sponsors:
             return []
-        return (
-            await self.members_with_mailbox(self.profile(member).email)
-            if link.member.startswith(_MAILBOX_PREFIX)
-            else [member]
-        )
+        if link.member.startswith(_MAILBOX_PREFIX):
+            return await self.members_with_mailbox(self.profile(member).email)
+        return [member]
 
     async def find_valid_link(self, token: str) -> SignIn | None:
         """Return the sign-in link for a token, or None if it is unknown or no longer valid."""
@@ -218,7 +216,10 @@ class SignIns:
             return None
         # A member's link is obsolete once it matches no member. A link for the first owner is obsolete once
         # any member exists.
-        is_obsolete = not await self.members_for_link(link) if link.member else await self.members.has_any()
+        if link.member:
+            is_obsolete = not await self.members_for_link(link)
+        else:
+            is_obsolete = await self.members.has_any()
         return None if is_obsolete else link
 
     async def consume_link(self, token: str) -> bool:

@@ -22,9 +22,9 @@ class TicketNames:
     def title(self, ticket: TicketOut) -> str:
         """Return the ticket type's name, or for an add-on with a time slot the programme item's title."""
         title = self._type_titles.get(ticket.ticket_type, ticket.ticket_type)
-        return (
-            self._row_titles.get(row_key_of(ticket.slot), title) if ticket.slot and ticket.addon_to else title
-        )
+        if ticket.slot and ticket.addon_to:
+            return self._row_titles.get(row_key_of(ticket.slot), title)
+        return title
 
     def summary(self, tickets: Iterable[TicketOut]) -> str:
         """List tickets and add-ons with their quantities. A group counts once."""

@@ -142,10 +142,10 @@ class NewEventPages(PageGroup):
         language_fields = {f"language.{tag}": "1" for tag in visitor.request.page.branding.languages}
         try:
             blueprint = await self._blueprint(language_fields | fields, await _halls(visitor, fields))
-            if blueprint.times and (
-                question := ask_about_doubtful_times(visitor, None, fields, blueprint.times)
-            ):
-                return question
+            if blueprint.times:
+                question = ask_about_doubtful_times(visitor, None, fields, blueprint.times)
+                if question:
+                    return question
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
             return await self._form(
@@ -282,14 +282,11 @@ def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any])
     with suppress(ValueError, OverflowError):
         when = fmt.when(event["starts_at"], "UTC", event["ends_at"], short=True)
     capacity = event["pools"][0]["capacity"]
-    details = [
-        when,
-        fields.get("venue", ""),
-        visitor.text["settings"]["is_online"] if "join_url" in event else "",
-        labels["seat_count"].format(count=capacity)
-        if isinstance(capacity, int) and len(event["pools"]) == 1
-        else "",
-    ]
+    details = [when, fields.get("venue", "")]
+    if "join_url" in event:
+        details.append(visitor.text["settings"]["is_online"])
+    if isinstance(capacity, int) and len(event["pools"]) == 1:
+        details.append(labels["seat_count"].format(count=capacity))
     prices = [
         (
             localize_text(ticket_type["title"], visitor),
@@ -316,7 +313,8 @@ def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
     of the capacity. With payment at the door all tickets are unpaid, so both limits must fit a school class.
     """
     seats = body["pools"][0]["capacity"]
-    if [way for way in PAYMENT_METHOD_FIELDS if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
+    payment_methods = [method for method in PAYMENT_METHOD_FIELDS if fields.get(method)]
+    if payment_methods != ["at_door"] or not isinstance(seats, int):
         return {}
     percent = ceil(100 * limits.UNPAID_CLASS_TICKETS / max(seats, limits.UNPAID_CLASS_TICKETS))
     return {
@@ -396,9 +394,8 @@ async def _default_fields(visitor: Visitor) -> Fields:
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
     fields["account_holder"] = visitor.request.page.branding.name
     for event in events:
-        if paid_types := [
-            ticket_type for ticket_type in event.ticket_types if ticket_type.price.amount_minor
-        ]:
+        paid_types = [ticket_type for ticket_type in event.ticket_types if ticket_type.price.amount_minor]
+        if paid_types:
             vat_basis_points = round(max(ticket_type.tax_percent for ticket_type in paid_types) * 100)
             fields |= {"currency": paid_types[0].price.currency, "tax_bp": str(vat_basis_points)}
             break

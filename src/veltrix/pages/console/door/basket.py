@@ -57,9 +57,9 @@ class Basket:
         for ticket_type in spec.ticket_types:
             # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
             # instead of being sold in part.
-            if ticket_type.hidden or not (
-                is_sold_now(spec, ticket_type, now_ms, free_by_pool) or self._count(ticket_type)
-            ):
+            if ticket_type.hidden:
+                continue
+            if not is_sold_now(spec, ticket_type, now_ms, free_by_pool) and not self._count(ticket_type):
                 continue
             steps = price_steps(spec, ticket_type.key)
             slots = event_slots(spec, ticket_type.key)
@@ -74,7 +74,8 @@ class Basket:
                 for slot in slots
                 if now_ms < slot_offered_until_ms(slot, SalesChannel.BOX_OFFICE) and view.free_in(slot)
             ]
-            available = min(available, sum(map(view.free_in, upcoming_slots))) if slots else available
+            if slots:
+                available = min(available, sum(map(view.free_in, upcoming_slots)))
             self.offers.append(
                 Offer(
                     ticket_type=prorated(spec, ticket_type, now_ms),
@@ -124,9 +125,8 @@ class Basket:
         group_starts = group_start_indexes(
             self._spec, (requested[index].ticket_type for index, _ in seated_tickets)
         )
-        for (index, _), seat in zip(
-            seated_tickets, occupancy.choose(areas, requested_seats, group_ids=group_starts), strict=True
-        ):
+        seats = occupancy.choose(areas, requested_seats, group_ids=group_starts)
+        for (index, _), seat in zip(seated_tickets, seats, strict=True):
             self.tickets[index].seat = seat
 
     def order(self) -> list[DoorTicketIn]:
@@ -165,9 +165,8 @@ class Basket:
         first ticket gets two drinks and the second gets one.
         """
         tickets: list[DoorTicketIn] = []
-        for ticket_type, _, _ in sorted(
-            self.offers, key=lambda offer: offer.ticket_type.addon_to is not None
-        ):
+        addons_last = sorted(self.offers, key=lambda offer: offer.ticket_type.addon_to is not None)
+        for ticket_type, _, _ in addons_last:
             count = self._count(ticket_type)
             slot = self._fields.get(f"slot.{ticket_type.key}") or None
             if ticket_type.addon_to is None:
@@ -178,10 +177,9 @@ class Basket:
             admission_tickets = [
                 ticket for ticket in tickets if not self._spec.is_donation(ticket.ticket_type)
             ]
-            eligible = [
-                ticket for ticket in admission_tickets if ticket.ticket_type in ticket_type.addon_to
-            ] or admission_tickets
-            for ticket in islice(cycle(sorted(eligible, key=lambda ticket: len(ticket.addons))), count):
+            eligible = [ticket for ticket in admission_tickets if ticket.ticket_type in ticket_type.addon_to]
+            fewest_addons_first = sorted(eligible or admission_tickets, key=lambda ticket: len(ticket.addons))
+            for ticket in islice(cycle(fewest_addons_first), count):
                 ticket.addons.append(DoorAddOnIn(ticket_type.key, slot))
         return tickets
 

@@ -215,10 +215,10 @@ class BoxOfficePages(PageGroup):
         cashier = await self._devices.require_helper(request)
         summary = await _summary(cashier)
         for occurrence in await self._devices.dates(cashier):
-            is_other = occurrence.event != cashier.cached_event.event.id
-            if is_other and (
-                other_cashier := await self._devices.helper_for_occurrence(request, cashier, occurrence.event)
-            ):
+            if occurrence.event == cashier.cached_event.event.id:
+                continue
+            other_cashier = await self._devices.helper_for_occurrence(request, cashier, occurrence.event)
+            if other_cashier:
                 summary.totals += (await _summary(other_cashier)).totals
         return await self._render(request, cashier, "box_office_summary.html", {}, summary=summary)
 

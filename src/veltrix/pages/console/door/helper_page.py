@@ -194,7 +194,10 @@ class HelperPages(PageGroup):
             is_read_only=problem is not None and problem.code == "unavailable",
             dates=occurrence_options,
         )
-        response.status = 410 if link is None else 200 if problem is None else problem.status
+        if link is None:
+            response.status = 410
+        else:
+            response.status = 200 if problem is None else problem.status
         return response
 
     @_page("GET", "/door/{event}", "page", Audience.DOOR)
@@ -224,9 +227,9 @@ class HelperPages(PageGroup):
         """
         event = helper.cached_event.event
         device = helper.device.value
-        link = (
-            await self._devices.access.links.get(event.organizer, device.link) if device.of_series else None
-        )
+        if not device.of_series:
+            return ""
+        link = await self._devices.access.links.get(event.organizer, device.link)
         return f"/door/{event.id}/join/{link.value.secret}" if link else ""
 
     @_json_endpoint("GET", "settings", "settings")
@@ -262,22 +265,17 @@ class HelperPages(PageGroup):
         `gone` in the response names matching contacts who no longer have a valid ticket, by registration id.
         """
         helper = await self._devices.require_helper(request)
-        search_words = (
-            (await request.json(_search_decoder, self.console.settings.current.body_max_bytes))
-            .text.casefold()
-            .split()
-        )
+        search = await request.json(_search_decoder, self.console.settings.current.body_max_bytes)
+        search_words = search.text.casefold().split()
         path = f"/v1/events/{helper.cached_event.event.id}/registrations"
         page = await self._devices.read_only_api(helper, request).read(
             RegistrationPage, path, q=" ".join(search_words), limit=_RESULTS_MAX
         )
         # The API also matches names, which the phone can search in its own copy of the ticket list.
         matches = [order for order in page.items if all(word in _addresses(order) for word in search_words)]
-        ticketless_names = (
-            {order.id: _name_if_ticketless(order, search_words) for order in page.items}
-            if search_words
-            else {}
-        )
+        ticketless_names = {}
+        if search_words:
+            ticketless_names = {order.id: _name_if_ticketless(order, search_words) for order in page.items}
         matches += [order for order in page.items if ticketless_names.get(order.id) and order not in matches]
         return json_response(
             {
@@ -310,11 +308,9 @@ class HelperPages(PageGroup):
         """Return an SVG QR code that opens the registration's payment page on the guest's phone."""
         helper = await self._devices.require_helper(request)
         registration_id = request.params["registration"]
-        registration = (
-            await self._queries.registration(registration_id)
-            if is_id(REGISTRATION, registration_id)
-            else None
-        )
+        registration = None
+        if is_id(REGISTRATION, registration_id):
+            registration = await self._queries.registration(registration_id)
         if registration is None or registration.event != helper.cached_event.event.id:
             raise Problem("unknown_registration")
         return HttpResponse(

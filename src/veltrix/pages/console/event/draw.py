@@ -92,7 +92,8 @@ def _sentences(visitor: Visitor, event: Event) -> list[str]:
         sentences = [
             words["done" if progress.entries else "done_zero"].format(count=progress.entries, time=time)
         ]
-        sentences += [words["last_seated"].format(count=place)] if place else []
+        if place:
+            sentences.append(words["last_seated"].format(count=place))
     elif event.draw_phase(fmt.now_ms) is DrawPhase.OPEN:
         sentences = [words["open"].format(time=fmt.when(draw_settings.closes_ms, zone, short=True))]
     elif has_beacon and not (progress and progress.revealed_ms):

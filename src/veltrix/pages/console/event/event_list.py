@@ -240,14 +240,8 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     when = describe_recurrence(
         shift_recurrence(recurrence_of(series), planned_and_actual_starts), visitor.language
     )
-    next_occurrence = next(
-        (
-            occurrence
-            for occurrence in occurrences
-            if occurrence.starts_at == series.next_at and occurrence.event
-        ),
-        None,
-    )
+    created = (occurrence for occurrence in occurrences if occurrence.event)
+    next_occurrence = next((each for each in created if each.starts_at == series.next_at), None)
     state = "postponed" if series.coming else "ended"
     if series.next_at:
         state_of_new_dates = "open" if series.open else "draft"
