@@ -176,7 +176,10 @@ def _assign_keys(entries: Sequence[DayIn], current: Sequence[Day]) -> list[str]:
 def _spare_keys(taken: set[str], current: Sequence[Day]) -> Iterator[str]:
     yield from (day.key for day in current if day.key not in taken and not day.cancelled)
     used = taken | {day.key for day in current}
-    yield from (key for number in count(1) if (key := f"day-{number}") not in used)
+    for number in count(1):
+        key = f"day-{number}"
+        if key not in used:
+            yield key
 
 
 def _expand(body: DayRuleIn, zone: str, faults: list[FieldFault]) -> list[DayIn]:

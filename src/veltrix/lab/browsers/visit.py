@@ -149,10 +149,11 @@ class Visitor:
                 page = await self._pay_at_provider()
             elif page.form is not None and submitted_forms < _FORMS_MAX:
                 submitted_forms += 1
-                if page.form.places_order:
-                    page = await self._place_order(page, page.form)
+                form = page.form
+                if form.places_order:
+                    page = await self._place_order(page, form)
                 else:
-                    page = await self._choose_tickets(page.form)
+                    page = await self._choose_tickets(form)
             elif page.result in RESULTS_WITH_ORDER:
                 await self._stay_on_own_page(page)
             elif page.result is not None:

@@ -181,9 +181,10 @@ class Script:
 
     def requests(self) -> Iterator[Request]:
         """Return all requests in the order in which they may be sent, each followed by its retries."""
-        for step in (
-            self.steps if self.duplicate is None else [self.steps[0], self.duplicate, *self.steps[1:]]
-        ):
+        steps = list(self.steps)
+        if self.duplicate is not None:
+            steps.insert(1, self.duplicate)
+        for step in steps:
             request: Request | None = step
             while request is not None:
                 yield request

@@ -104,7 +104,8 @@ class _StartCounter:
 
     def phase(self, name: str, total: int) -> None:
         del total
-        self.count += name in ("registering", "browsing")
+        if name in ("registering", "browsing"):
+            self.count += 1
 
     def reached(self, done: int) -> None:
         """Ignore the progress."""
@@ -359,7 +360,8 @@ def _evaluate(
         (done_s for history in histories for _, done_s in decision_times(history)), default=from_s
     )
     evidence, violations = fencing_evidence(context, timeline)
-    violations += [timeline.restart_error] if timeline.restart_error else []
+    if timeline.restart_error:
+        violations.append(timeline.restart_error)
     hand_over_s = context.offsets.hand_over_s(from_s, until_s)
     recovered_s = from_s + hand_over_s if fault.measure is Measure.HAND_OVER else max(decision_stalls).ended_s
     return Result(

@@ -211,7 +211,8 @@ class Workload:
         ticket_types = self.ticket_types[event]
         size = random.choice([1, 1, 1, 2, 4])
         tickets: list[dict[str, Any]] = [{"category": random.choice(ticket_types)} for _ in range(size)]
-        for index, ticket in enumerate(tickets[1:] if self.with_guests else (), start=1):
+        guest_tickets = tickets[1:] if self.with_guests else []
+        for index, ticket in enumerate(guest_tickets, start=1):
             name = f"guest{index}of{number}"
             ticket["attendee"] = {"name": name, "email": f"{name}@example.org"}
         return {
@@ -551,10 +552,11 @@ class Visitors:
     async def _read(self, name: str, random: LightRandom) -> None:
         """Read a registration and an event's free seats a few times, at any process."""
         link = random.choice(self._recent).answer["link"] if self._recent else ""
-        for _ in range(POLL_COUNT if link else 0):
-            strong = random.choice(["", "?consistency=strong"])
-            await self._ask(name, random, "GET", f"/v1/registrations/{link}{strong}", None, {})
-            await asyncio.sleep(random.expovariate(2.0))
+        if link:
+            for _ in range(POLL_COUNT):
+                strong = random.choice(["", "?consistency=strong"])
+                await self._ask(name, random, "GET", f"/v1/registrations/{link}{strong}", None, {})
+                await asyncio.sleep(random.expovariate(2.0))
         event = random.choice(self._events)
         for _ in range(POLL_COUNT):
             await self._ask(name, random, "GET", f"/v1/events/{event}/seats", None, {})

@@ -81,7 +81,9 @@ class LaterChanges:
             session, self.members, self.later, self._organizers, self.options.skip_after_ms
         )
         await comparison.read_audit_log()
-        for kind in (kind for kind in SEARCHES if kind not in self.replayed):
+        for kind in SEARCHES:
+            if kind in self.replayed:
+                continue
             found = self._changes[kind] = []
             try:
                 async for change in SEARCHES[kind](comparison):
@@ -101,7 +103,8 @@ class LaterChanges:
             for done, change in enumerate(change for change in changes if not change.skipped):
                 session.progress("Repeating later changes", done, len(changes))
                 await change.repeat()
-                self.report.erasures += kind == ERASURES
+                if kind == ERASURES:
+                    self.report.erasures += 1
         if self.options.suspend:
             await self._suspend(session)
         restores = session.foundation.stores.restores

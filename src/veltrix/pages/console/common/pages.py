@@ -245,8 +245,10 @@ class Visitor:
 
     def redirect(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
-        location = path + (("&" if "?" in path else "?") + f"done={done}" if done else "")
-        return see_other(location)
+        if not done:
+            return see_other(path)
+        separator = "&" if "?" in path else "?"
+        return see_other(f"{path}{separator}done={done}")
 
     async def form(self, max_bytes: int = 0) -> Fields:
         """Parse the submitted form, adding the page's language as `lang` for parsing numbers.
