@@ -90,10 +90,7 @@ class Dispatcher:
     _refusal_classifier: RefusalClassifier = field(default_factory=RefusalClassifier)
     _gauges: BacklogGauges = field(init=False)
     _sending: dict[str, asyncio.Task[None] | None] = field(default_factory=dict)
-    """The send task of each claimed notice, or None until sending starts.
-
-    `_sending.get(id, self) is None` therefore means "claimed but not started"; `self` is only a sentinel.
-    """
+    """The send task of each claimed notice, or None until sending starts."""
     _newer_fences: dict[str, int] = field(default_factory=dict)
     """The latest fencing token of each notice that was claimed again while it was being sent."""
     _in_flight_by_target: Counter[str] = field(default_factory=Counter)
@@ -166,12 +163,12 @@ class Dispatcher:
         ids of other people's notices that mention the person. Their stored copies are deleted too, and unsent
         ones are rendered again.
         """
-        not_started = {notice for notice in naming if self._sending.get(notice, self) is None}
+        not_started = {notice for notice in naming if self._is_unstarted(notice)}
         self._outdated_ids |= not_started
         notices = [*notices, *(notice for notice in naming if notice not in not_started)]
         if not notices:
             return
-        self._erased_ids.update(notice for notice in notices if self._sending.get(notice, self) is None)
+        self._erased_ids.update(notice for notice in notices if self._is_unstarted(notice))
         # Only sends through the deployment's own transport can write files, which must be deleted below.
         relayed = (notice for notice in notices if notice not in self._own_account_ids)
         sending = [task for notice in relayed if (task := self._sending.get(notice)) is not None]
@@ -234,9 +231,7 @@ class Dispatcher:
             await self._gauges.update(now_ms, self.breakers)
         finally:
             # After an error above, some claims were neither started nor finished.
-            self._requeue_unprepared(
-                [claim for claim in claimed if self._sending.get(claim.notice.id, self) is None]
-            )
+            self._requeue_unprepared([claim for claim in claimed if self._is_unstarted(claim.notice.id)])
         external_count = sum(claim.notice.is_external for claim in claimed)
         # If the claim filled all slots of either kind, more notices are probably due.
         claim_again = (
@@ -254,6 +249,10 @@ class Dispatcher:
         self.clock.needs_time_correction = False
         if corrected:
             _log.warning("notice_times_corrected", notices=corrected)
+
+    def _is_unstarted(self, notice_id: str) -> bool:
+        """Whether the notice is claimed, but sending has not started."""
+        return notice_id in self._sending and self._sending[notice_id] is None
 
     def _drop_repeated_claims(self, claimed: Sequence[ClaimedNotice]) -> list[ClaimedNotice]:
         """Drop claims of notices that this process is still sending, as after a clock jump or a suspend.

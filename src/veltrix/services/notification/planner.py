@@ -571,10 +571,12 @@ class Planner:
         self._swept_s = self.clock.monotonic_s()
         stored = await self.notices.positions()
         for head in await self.queries.heads():
-            partition, position = head.partition, stored.get(head.partition, 0)
-            if position == head.relayed_seq and partition in self._planned_elsewhere:
+            partition = head.partition
+            position = stored.get(partition, 0)
+            is_planned_to_end = position == head.relayed_seq
+            if is_planned_to_end and partition in self._planned_elsewhere:
                 self._planned_elsewhere[partition] = position
-            elif not position == head.relayed_seq == self.positions.get(partition):
+            elif not is_planned_to_end or self.positions.get(partition) != position:
                 self._to_read_from_ledger.add(partition)
 
     async def _back_off(self, delay_s: float) -> None:

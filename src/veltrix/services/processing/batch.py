@@ -166,8 +166,10 @@ def merge(state: PartitionState, entries: Sequence[Entry], loaded: LoadedState) 
         if event is not None:
             event.people[person] = person_state
     for registration in loaded.registrations.values():
-        event = state.events.get(registration.event) if registration is not None else None
-        if event is not None and registration is not None:
+        if registration is None:
+            continue
+        event = state.events.get(registration.event)
+        if event is not None:
             event.registrations.setdefault(registration.id, registration)
             event.touched.add(registration.id)
             state.touched.add(registration.event)  # may differ from the command's event

@@ -136,8 +136,9 @@ class Processor:
             elif records:
                 # Small batches take turns, so that they grow while waiting and need fewer commits.
                 async with self.turns.take() as has_waited:
-                    # More records may have arrived during the wait, so read again.
-                    await self._handle((await self._read() or records) if has_waited else records)
+                    if has_waited:  # more records may have arrived meanwhile
+                        records = await self._read() or records
+                    await self._handle(records)
 
     async def _read(self) -> Sequence[LogRecord]:
         """Read the next records. Return an empty sequence on timeout or when stopping."""

@@ -276,12 +276,12 @@ class Relay:
         after = registered_offset(numbered.fact.registration)
         person = (numbered.fact.event, person_hash)
         while page := await self.ledger.erasures(self.partition, after, limits.RELAY_PAGE):
-            # Each erasure is (log offset, event id, person hash). `after` also serves as the page cursor.
-            for after, *erased in page:
-                if after >= numbered.offset:
+            for offset, event, erased_person in page:
+                if offset >= numbered.offset:
                     return False
-                if tuple(erased) == person:
+                if (event, erased_person) == person:
                     return True
+                after = offset
         return False
 
     async def _save_position(self, *, force: bool) -> None:

@@ -247,14 +247,10 @@ class App:
             problem = Problem("internal")
         if operation is not None and operation.page:
             return await self._render_error_page(problem, request)
-        wants_html = b"text/html" in request.headers.get(b"accept", b"") and not request.scope[
-            "path"
-        ].startswith(API)
-        return (
-            await self._render_error_page(problem, request)
-            if wants_html
-            else problem_response(problem, request)
-        )
+        accepts_html = b"text/html" in request.headers.get(b"accept", b"")
+        if accepts_html and not request.scope["path"].startswith(API):
+            return await self._render_error_page(problem, request)
+        return problem_response(problem, request)
 
     def _record_span(
         self, request: HttpRequest, name: str, status: int, began_s: float, ended_s: float

@@ -251,12 +251,9 @@ class OpenApiBuilder:
         for operation in self._operations:
             paths[operation.path][operation.method.lower()] = self._operation(operation)
         tags = {tag for operation in self._operations for tag in tags_of(operation)}
-        for name in {
-            body.patch_of.__name__
-            for operation in self._operations
-            for body in operation.body
-            if body.patch_of
-        }:
+        bodies = (body for operation in self._operations for body in operation.body)
+        patched_types = {body.patch_of.__name__ for body in bodies if body.patch_of}
+        for name in patched_types:
             if f'/{name}"'.encode() not in msgspec.json.encode([paths, self._components]):
                 del self._components[name]  # nothing refers to this type, only to its patch
         return {
@@ -357,25 +354,9 @@ class OpenApiBuilder:
         responses: dict[str, Any] = {}
         bodies = {**operation.answers, 202: _UNDECIDED} if operation.awaits_decision else operation.answers
         for status, body in bodies.items():
-            header_names = ["X-Trace-Id"]
-            header_names += ["Location"] if status in (201, 202) else []
-            header_names += ["Retry-After"] if status == 202 else []
-            header_names += ["ETag"] if operation.etag and status in (200, 201) else []
-            header_names += (
-                ["Idempotent-Replayed"] if operation.accepts_idempotency_key and status != 202 else []
-            )
-            header_names += (
-                ["Idempotency-Key"]
-                if operation.accepts_idempotency_key and not operation.returns_key_in_body
-                else []
-            )
-            header_names += ["Preference-Applied"] if operation.awaits_decision else []
-            header_names += ["Ignored-Fields"] if operation.accepts and operation.body else []
             response: dict[str, Any] = {
                 "description": (body.meaning if body is not None else "") or "No content",
-                "headers": _headers(
-                    header_names, required=("X-Trace-Id", *(["Location"] * (status in (201, 202))))
-                ),
+                "headers": _success_headers(operation, status),
             }
             if body is not None:
                 response["content"] = self._response_content(body) | _file_contents(body.other_media_types)
@@ -513,6 +494,21 @@ def _problem_example(code: str, status: int) -> Mapping[str, Any]:
         "status": status,
         "detail": text.detail.format_map(params),
     }
+
+
+def _success_headers(operation: Operation, status: int) -> dict[str, Any]:
+    header_applies = {
+        "X-Trace-Id": True,
+        "Location": status in (201, 202),
+        "Retry-After": status == 202,
+        "ETag": operation.etag and status in (200, 201),
+        "Idempotent-Replayed": operation.accepts_idempotency_key and status != 202,
+        "Idempotency-Key": operation.accepts_idempotency_key and not operation.returns_key_in_body,
+        "Preference-Applied": operation.awaits_decision,
+        "Ignored-Fields": operation.accepts and operation.body,
+    }
+    names = [name for name, applies in header_applies.items() if applies]
+    return _headers(names, required=("X-Trace-Id", "Location"))
 
 
 def _headers(names: Iterable[str], required: Iterable[str] = ()) -> dict[str, Any]:

@@ -234,6 +234,5 @@ def _describe_default(schema: Schema) -> None:
     default = schema.pop("default", None)
     if default not in (None, "", [], {}):
         description = schema.get("description")
-        schema["description"] = (
-            f"{description}. " if description else ""
-        ) + f"Default: `{json.dumps(default)}`."
+        sentence = f"Default: `{json.dumps(default)}`."
+        schema["description"] = f"{description}. {sentence}" if description else sentence

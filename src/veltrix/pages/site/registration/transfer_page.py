@@ -208,23 +208,21 @@ class TicketTransferPages:
         registration = None if offer is None else await self._queries.registration(offer.registration)
         if offer is None or registration is None:
             return None
-        # The result is (decision, fact). The fact records the registration before and after the transfer.
         prior_decision = await self._queries.decision(
             self._submitter.command_id(identity, await self._event_cache.find(registration.event))
         )
-        if (
-            prior_decision is None
-            or prior_decision[0].outcome is not Outcome.ACCEPTED
-            or prior_decision[1] is None
-        ):
+        if prior_decision is None:
             return None
-        before_transfer = prior_decision[1].fact.previous
+        decision, numbered = prior_decision
+        if decision.outcome is not Outcome.ACCEPTED or numbered is None:
+            return None
+        before_transfer = numbered.fact.previous
         ticket = registration.find_item(offer.ticket_number)
         if ticket is None:
             return None
         if before_transfer is not None:
             ticket = before_transfer.item(offer.ticket_number)
-        return f"/r/{await self._new_link(prior_decision[1].fact.registration or registration, ticket)}"
+        return f"/r/{await self._new_link(numbered.fact.registration or registration, ticket)}"
 
     async def _render_offer(
         self, request: HttpRequest, values: dict[str, str], problem: Problem | None = None

@@ -168,10 +168,10 @@ class Basket(Checkout):
         """Return the message that explains why this date cannot be booked, or "" if it can."""
         tickets = self._spec.without_donations(self.steps)
         # Count the tickets by their type's last price step, so that all steps of a type count together.
-        for key, count in Counter(
-            price_steps(self._spec, step, self._code)[-1].key for step in tickets
-        ).items():
-            free = min(free_seats_for(date.view, key), total_free := occupancy_of(date.view).free)
+        counts = Counter(price_steps(self._spec, step, self._code)[-1].key for step in tickets)
+        for key, count in counts.items():
+            total_free = occupancy_of(date.view).free
+            free = min(free_seats_for(date.view, key), total_free)
             if free < count or total_free < len(tickets):
                 return str(
                     self._text["several_room"].format(
@@ -295,7 +295,8 @@ class Basket(Checkout):
     def chosen_rows(self) -> list[DateRow]:
         """The rows of the chosen dates, with notes on unusual totals and unavailable add-ons."""
         dates = [date for date in self.dates if date.quote.lines] or self.dates
-        (common_total_minor, _), rows = Counter(date.total_minor for date in dates).most_common()[0], []
+        common_total_minor, _ = Counter(date.total_minor for date in dates).most_common()[0]
+        rows = []
         for date in dates:
             waiting = (line.title for line in date.lines if line.waits)
             missing = self._fmt.comma.join(

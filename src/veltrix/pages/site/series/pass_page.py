@@ -251,7 +251,10 @@ class PassSections:
         specs = {visit.id: (await self._event_cache.find(visit.value.date)).event.spec for visit in visits}
         upcoming, past = list[Record[Visit]](), list[Record[Visit]]()
         for visit in sorted(visits, key=lambda visit: specs[visit.id].planned_start_ms(), reverse=True):
-            (past if specs[visit.id].has_begun(self._clock.now_ms()) else upcoming).append(visit)
+            if specs[visit.id].has_begun(self._clock.now_ms()):
+                past.append(visit)
+            else:
+                upcoming.append(visit)
         return upcoming, past
 
     async def _bookable_occurrences(

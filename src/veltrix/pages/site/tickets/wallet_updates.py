@@ -202,16 +202,18 @@ class WalletUpdates:
 
         `change` returns None after a concurrent write, so each loop reads its record again and retries.
         """
-        while (
-            wallet_pass := await self.passes.get(_NO_ORGANIZER, serial)
-        ) is not None and device in wallet_pass.value.phones:
+        while True:
+            wallet_pass = await self.passes.get(_NO_ORGANIZER, serial)
+            if wallet_pass is None or device not in wallet_pass.value.phones:
+                break
             del wallet_pass.value.phones[device]
             wallet_pass.value.untold = [other for other in wallet_pass.value.untold if other != device]
             if await self.passes.change(wallet_pass, wallet_pass.value) is not None:
                 break
-        while (
-            phone := await self.phones.get(_NO_ORGANIZER, device)
-        ) is not None and serial in phone.value.passes:
+        while True:
+            phone = await self.phones.get(_NO_ORGANIZER, device)
+            if phone is None or serial not in phone.value.passes:
+                break
             phone.value.passes.remove(serial)
             if await self.phones.change(phone, phone.value) is not None:
                 break
@@ -340,12 +342,12 @@ class WalletUpdates:
     async def _upload_to_google(self, content: WalletPassContent, links: WalletPassLinks) -> None:
         """Upload a ticket to Google, and its event unless this process has already uploaded that version."""
         assert self.google_client is not None, "Google passes are recorded only if updates are enabled"
-        # The first object (index 0) is the event, and the second is the ticket.
         for index, (kind, google_object) in enumerate(links.objects(content).items()):
+            is_event = index == 0  # the second object is the ticket
             content_hash = hashlib.sha256(msgspec.json.encode(google_object)).hexdigest()
-            if index or self._uploaded_hashes.get(google_object["id"]) != content_hash:
+            if not is_event or self._uploaded_hashes.get(google_object["id"]) != content_hash:
                 await self.google_client.put(kind, google_object)
-            if not index:
+            if is_event:
                 self._uploaded_hashes[google_object["id"]] = content_hash
 
     async def _expires_ms(self, event: str) -> int:

@@ -210,14 +210,14 @@ class MailSender:
         suppressed = await stores.notification_settings.suppressed([*canonical_pairs, *legacy_pairs])
         if not bounced and not suppressed:
             return [None] * len(pairs_per_notice)
-        return [
-            _BOUNCED
-            if pairs and pairs[0] in bounced
-            else _why_suppressed(
-                await _suppressed_categories(stores, pairs, suppressed, content), notice.kind
-            )
-            for pairs, notice, content in zip(pairs_per_notice, notices, contents, strict=True)
-        ]
+        reasons: list[str | None] = []
+        for pairs, notice, content in zip(pairs_per_notice, notices, contents, strict=True):
+            if pairs and pairs[0] in bounced:
+                reasons.append(_BOUNCED)
+            else:
+                categories = await _suppressed_categories(stores, pairs, suppressed, content)
+                reasons.append(_why_suppressed(categories, notice.kind))
+        return reasons
 
 
 async def _suppressed_categories(

@@ -363,10 +363,10 @@ def _missing_files(
         return ""
     personal_data = PersonalData(data.person, data.payload.form_version)
     if data.is_for_attendee:
-        personal_data.person, personal_data.tickets = (
-            None,
-            {ticket.number: data.person for _, ticket in tickets if ticket.payload is data.payload},
-        )
+        personal_data.person = None
+        personal_data.tickets = {
+            ticket.number: data.person for _, ticket in tickets if ticket.payload is data.payload
+        }
     return missing_files_text(data.event.spec.form, registration, personal_data, template.language)
 
 

@@ -243,7 +243,7 @@ def balance_of(
     return Balance(
         statement=statement,
         method=payment.method,
-        deadline_ms=registration.pay_by_ms or 0 if by_transfer else 0,
+        deadline_ms=(registration.pay_by_ms or 0) if by_transfer else 0,
         reference=_reference(registration, buyer) if by_transfer else "",
         at_door=payment.method is PaymentMethod.AT_DOOR
         and not event.spec.has_ended(now_ms)
@@ -513,8 +513,9 @@ class TicketLines:
         `column` formats prices with cents, for HTML tables and custom templates.
         """
         ticket_type = self._event.spec.ticket_type(split_ticket_kind_key(key.ticket_kind)[0])
-        priced = self._shows_prices and key.status_label != "given_away"  # its price is in no total
-        priced = priced and not (self._paid_by_pass and not key.is_addon)
+        is_given_away = key.status_label == "given_away"  # its price is in no total
+        is_covered_by_pass = self._paid_by_pass and not key.is_addon
+        priced = self._shows_prices and not is_given_away and not is_covered_by_pass
         itemized = priced and self._itemized
         money = partial(self._fmt.money, currency=key.currency, column=column)
         zero_price_text = self._fmt.price(0, key.currency).lower() if itemized else ""
