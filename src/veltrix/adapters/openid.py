@@ -149,12 +149,11 @@ class OpenIdProvider:
 
     def _client(self, request: Request) -> Any:
         methods = self._metadata.get("token_endpoint_auth_methods_supported", ["client_secret_basic"])
+        auth_method = _basic_auth if "client_secret_basic" in methods else "client_secret_post"
         return AsyncOAuth2Client(
             self._client_id,
             self._secret,
-            token_endpoint_auth_method=_basic_auth
-            if "client_secret_basic" in methods
-            else "client_secret_post",
+            token_endpoint_auth_method=auth_method,
             scope=_SCOPE,
             redirect_uri=request.back_url,
             code_challenge_method="S256",

@@ -58,10 +58,13 @@ class JumpWatch:
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report a clock jump within the last hour."""
-        if self._last_jump is None or time.monotonic() - self._last_jump[0] > limits.CLOCK_JUMP_REPORTED_S:
+        if self._last_jump is None:
             return
-        ago_min = (time.monotonic() - self._last_jump[0]) / 60
-        by_s = self._last_jump[1]
+        jumped_at_s, by_s = self._last_jump
+        ago_s = time.monotonic() - jumped_at_s
+        if ago_s > limits.CLOCK_JUMP_REPORTED_S:
+            return
+        ago_min = ago_s / 60
         moved = f"{abs(by_s):,.0f} s {'forward' if by_s > 0 else 'back'}"
         yield Diagnosis("clock", f"this machine's clock was set {moved} {ago_min:.0f} min ago", _REMEDY)
 
@@ -94,10 +97,11 @@ def majority_offset(offsets_s: Sequence[int]) -> int:
     The ledger's clock also votes, and breaks ties.
     """
     votes = [0, *offsets_s]
-    return max(
-        votes,
-        key=lambda candidate: (sum(abs(vote - candidate) <= _TOLERANCE_S for vote in votes), candidate == 0),
-    )
+
+    def agreeing_votes(candidate: int) -> int:
+        return sum(abs(vote - candidate) <= _TOLERANCE_S for vote in votes)
+
+    return max(votes, key=agreeing_votes)  # the first wins a tie, and that is the ledger's clock
 
 
 @dataclass(slots=True)

@@ -158,7 +158,8 @@ class DataDirectory:
         if state is None or state.copied:
             return
         if state.backup == REPLICA:
-            retry_command = self.command("restore", "--replica", *(["--at", state.at] if state.at else []))
+            time_option = ["--at", state.at] if state.at else []
+            retry_command = self.command("restore", "--replica", *time_option)
             raise Mismatch(f"{self.path} has only a part of the replica; run: {retry_command}")
         if state.backup:
             keys = ["--keys", state.keys] if state.keys else []
@@ -214,7 +215,8 @@ class DataDirectory:
         from veltrix.adapters.sqlite.recovery.stamps import is_log_outdated, outdated_databases
 
         self.refuse_short_log()
-        if names := [self.log.name] if is_log_outdated(self.path) else outdated_databases(self.path):
+        names = [self.log.name] if is_log_outdated(self.path) else outdated_databases(self.path)
+        if names:
             raise Mismatch(
                 f"{_names_with_verb([self.path / name for name in names])} missing, or older than the other "
                 f"databases; run: {self.command('restore')}"

@@ -68,7 +68,7 @@ class Exchange:
         "_body",
         "_chunked",
         "_connection",
-        "_continued",
+        "_is_expect_checked",
         "_repeat",
         "_start",
         "_wakeup",
@@ -90,7 +90,7 @@ class Exchange:
         self.answered = False
         self._body: bytes | None = None
         """The body bytes that arrived since the last `receive`, or None."""
-        self._continued = False  # whether the request was checked for `Expect: 100-continue`
+        self._is_expect_checked = False  # whether the request was checked for `Expect: 100-continue`
         self._wakeup: asyncio.Future[None] | None = None
         self._start: Message | None = None
         # Set for a cacheable response: the callback that returns the trace id for each cache hit.
@@ -116,8 +116,8 @@ class Exchange:
         """
         connection = self._connection
         while self._body is None and not (self.answered or connection.lost):
-            if not (self.request_complete or self._continued):
-                self._continued = True
+            if not (self.request_complete or self._is_expect_checked):
+                self._is_expect_checked = True
                 expects = any(name == b"expect" for name, _ in self.scope["headers"])  # always 100-continue
                 if expects and self.scope["http_version"] == "1.1":
                     connection.transport.write(_CONTINUE)
@@ -148,7 +148,8 @@ class Exchange:
             [] if self.response_started else self._head(self._start["status"], self._start.get("headers", []))
         )
         body: bytes = b"" if self._bodiless else message.get("body", b"")
-        self.response_started, more_body = True, message.get("more_body", False)
+        self.response_started = True
+        more_body = message.get("more_body", False)
         if not self._chunked:
             parts.append(body)
         elif body:
@@ -158,7 +159,8 @@ class Exchange:
             return
         if self._chunked:
             parts.append(b"0\r\n\r\n")
-        self._start, rest = None, b"".join(parts)
+        self._start = None
+        rest = b"".join(parts)
         if self._repeat is not None and self.keep_alive:
             connection.files.store(self.scope, rest, self._repeat, connection.server.default_headers)
         connection.outbox.add(self, rest)
@@ -249,7 +251,7 @@ class StaticResponseCache:
             return b""
         parts, new_trace_id = cached
         trace_id = new_trace_id(scope, headers)
-        return trace_id and trace_id.join(parts)
+        return trace_id.join(parts) if trace_id else b""
 
     @staticmethod
     def _key(scope: Scope, headers: dict[bytes, bytes]) -> object:
@@ -471,7 +473,8 @@ class HttpProtocol(asyncio.Protocol):
 
     def _refuse(self, status: int) -> None:
         """Stop parsing and reject the request. Earlier complete requests still get their responses."""
-        self._parser, newest = None, self._last_exchange
+        self._parser = None
+        newest = self._last_exchange
         if newest is not None and not newest.answered:
             newest.keep_alive = False
             if newest.request_complete:

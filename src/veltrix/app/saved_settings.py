@@ -58,7 +58,8 @@ class SavedSettings(EtcdClusterSettings):
         async for announced in super().watch():
             self._newest = max(announced, self._newest, key=_version)
             if self._newest != yielded:
-                yield (yielded := self._newest)
+                yielded = self._newest
+                yield yielded
             try:
                 await self.reconcile()
             except PortError as error:

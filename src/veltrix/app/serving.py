@@ -87,6 +87,18 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
         await _serve(config, ready)
 
 
+async def _describe_start(platform: Platform, config: Config, port: int) -> Started:
+    token = await platform.first_sign_in()
+    url = config.http.url(port)
+    return Started(
+        url=url,
+        local_url=config.http.local_url(port),
+        data=config.data.directory,
+        channel=config.notification.channel,
+        sign_in_url=f"{url}/console/sign-in/{token}" if token else "",
+    )
+
+
 async def _serve(config: Config, ready: Callable[[Started], None] | None) -> None:
     check_version()  # SQLite's version; these checks run before any file is created
     data = DataDirectory.of(config)
@@ -105,12 +117,11 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         http_process_count = http_processes_of(config.http)
         # With enough HTTP processes, mails and webhooks also get a process of their own.
         notice_process = NoticeProcess() if http_process_count >= _HTTP_PROCESSES_FOR_NOTICE_PROCESS else None
-        http_processes = (
-            HttpProcesses(listener, http_process_count, config.data.directory, notice_process)
-            if http_process_count
-            else None
-        )
-        if http_processes is not None:
+        http_processes = None
+        if http_process_count:
+            http_processes = HttpProcesses(
+                listener, http_process_count, config.data.directory, notice_process
+            )
             await http_processes.launch()
         from veltrix.app.embedded import embedded  # slow; overlaps with the children's imports
 
@@ -121,16 +132,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
                 async with _serving(platform, listener, config) as serving:
                     try:
                         if ready is not None:
-                            token = await platform.first_sign_in()
-                            ready(
-                                Started(
-                                    config.http.url(port),
-                                    config.http.local_url(port),
-                                    config.data.directory,
-                                    config.notification.channel,
-                                    f"{config.http.url(port)}/console/sign-in/{token}" if token else "",
-                                )
-                            )
+                            ready(await _describe_start(platform, config, port))
                         await asyncio.shield(serving)
                     except asyncio.CancelledError:
                         uncancel()

@@ -31,7 +31,8 @@ class SqliteDocuments(SqlDocuments):
         return cls(await DocumentsFile.open(directory / "documents.db"), directory)
 
     async def add(self, documents: Sequence[Document]) -> list[bool]:
-        if documents and (first := documents[0]).kind == FILE_PART:
+        if documents and documents[0].kind == FILE_PART:
+            first = documents[0]
             parts = {part.id: part.content for part in documents}
             async with self._writing:
                 await asyncio.to_thread(write_parts, self._directory, first.organizer, first.about, parts)

@@ -150,13 +150,9 @@ def run() -> int:
     try:
         with_commands(COMMAND_LOCATIONS if is_completion else {command_name})(prog_name="veltrix")
     except SystemExit as exit_:
-        return (
-            exit_.code
-            if isinstance(exit_.code, int)
-            else ExitCode.OK
-            if exit_.code is None
-            else ExitCode.USAGE
-        )
+        if isinstance(exit_.code, int):
+            return exit_.code
+        return ExitCode.OK if exit_.code is None else ExitCode.USAGE
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
     except BrokenPipeError:

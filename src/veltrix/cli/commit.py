@@ -10,7 +10,9 @@ def version_string() -> str:
     from veltrix import __version__  # this reads the package's metadata
 
     commit_hash = commit()
-    return f"veltrix {__version__}{f' ({commit_hash[:8]})' if commit_hash else ''}"
+    if not commit_hash:
+        return f"veltrix {__version__}"
+    return f"veltrix {__version__} ({commit_hash[:8]})"
 
 
 def commit() -> str:

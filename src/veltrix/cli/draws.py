@@ -86,8 +86,6 @@ def verify(
             "passed": result.passed,
             "failures": result.failures,
             "weaknesses": result.weaknesses,
-        }
-        findings |= {
             "seats": result.seats,
             "outside": result.seats_outside_draw,
             "removals": proof.removals,
@@ -119,12 +117,15 @@ def _print_report(
     from veltrix.domain.draws.protocol import EntryOutcome, short_entry
 
     counts = Counter(result.outcomes.values())
+    round_message = f"the list was fixed at {proof.closed_at}"
+    if proof.published_at is not None:
+        round_message += f" and public by {proof.published_at}"
+    if proof.round is not None:
+        round_message += f"; round {proof.round} decides"
     success_messages = {
         "commitment": f"the secret matches {proof.commitment}",
         "list": f"{proof.entries:,} entries, sorted and distinct, with the hash {proof.list_hash}",
-        "round": f"the list was fixed at {proof.closed_at}"
-        + ("" if proof.published_at is None else f" and public by {proof.published_at}")
-        + ("" if proof.round is None else f"; round {proof.round} decides"),
+        "round": round_message,
         "signature": f"the beacon signed round {proof.round}",
         "winners": f"{counts[EntryOutcome.WON]:,} won, and {counts[EntryOutcome.WAITLISTED]:,} had to wait",
     }
@@ -149,10 +150,10 @@ def _print_report(
             f"and erased {counts[EntryOutcome.ERASED]:,}."
         )
     for entry, rank in ranks.items():
-        standing = "is in the file" if rank is None else f"has place {rank:,} of {proof.entries:,}"
+        result_text = "is in the file" if rank is None else f"has place {rank:,} of {proof.entries:,}"
         if outcome := result.outcomes.get(entry):
-            standing += f": {outcome.replace('_', ' ')}"
-        print_text(f"Entry {short_entry(entry)} ({entry}) {standing}")
+            result_text += f": {outcome.replace('_', ' ')}"
+        print_text(f"Entry {short_entry(entry)} ({entry}) {result_text}")
     if verdict == "pass":
         print_text("Files cannot show when they appeared: compare both hashes with those you saw earlier.")
     proved = "the winners follow" if "winners" in result.passed else "the order follows"

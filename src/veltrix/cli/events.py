@@ -75,7 +75,8 @@ def _events(config: Config, organizer: str | None) -> list[EventView]:
         views: list[EventView] = []
         # Of the stores that `veltrix trace` uses, only the queries for events are needed here.
         async with opened_trace_stores(config) as (_, queries, _, _):
-            for name in [organizer] if organizer else await queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
+            names = [organizer] if organizer else await queries.organizers(limits.ORGANIZERS_SCANNED_MAX)
+            for name in names:
                 views += [view async for view in all_events(queries, name)]
         return views
 

@@ -1,7 +1,9 @@
 """The part of `veltrix restore` that repeats the revocations, removals and erasures made after the backup.
 
-These changes are read from the later state: data that is newer than the backup, taken from the old data
-directory or from the replica (the continuous backup).
+Restoring Monday's backup would bring back an API key that was revoked on Tuesday. So the restore looks for
+such changes in the "later state": a copy of data that is newer than the backup, taken from the old data
+directory or from the replica (the continuous backup). This module fetches that copy, lets the operator review
+the changes, and prints what could not be recovered. `ops/restoring` finds and repeats the changes.
 """
 
 from __future__ import annotations
@@ -40,10 +42,16 @@ def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool,
     from veltrix.ports.errors import PortError
 
     data = DataDirectory.of(config)
-    if data.restoring is None:
+    if data.restoring is None:  # no restore is under way, so an existing copy is outdated
         later_state.discard_later_state(data)
-    marker = data.restoring or Restoring()
-    reads_replica = bool(marker.at) if marker.backup == REPLICA else not (is_replacement or is_trial(config))
+    restore = data.restoring or Restoring()
+    is_from_replica = restore.backup == REPLICA
+    if is_from_replica:
+        reads_replica = bool(restore.at)  # only a restore to an earlier time leaves newer data there
+    elif is_replacement:
+        reads_replica = False
+    else:
+        reads_replica = not is_trial(config)
     with Progress("Reading the later state", quiet=quiet) as progress:
         if old is not None:
             later_state.copy_old_directory(data, old, progress.step)
@@ -52,7 +60,7 @@ def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool,
                 with closing(replica_of(config)) as replica:
                     later_state.download_replica_end(data, replica, progress.step)
             except PortError as error:
-                if marker.backup == REPLICA:  # the replica was just downloaded, so a retry can succeed
+                if is_from_replica:  # the replica was just downloaded, so a retry can succeed
                     raise
                 warn(f"the replica is not compared with the restored data: {error}")
 
@@ -98,11 +106,20 @@ def _print_changes(title: str, changes: Sequence[ListedChange]) -> None:
     """Print equal changes within a minute as one line, with the time of the first."""
     if changes:
         print_text(title)
-    for _, group in groupby(changes, lambda change: replace(change, at=(change.at or "")[:_MINUTE_CHARS])):
+    for _, group in groupby(changes, _truncated_to_minute):
         first, *others = group
-        line = f"  {first.at or 'time unknown':<24}  {first.organizer}: {first.text}"
-        notes = (others and f"{len(others) + 1:,} times", first.by and f"by {first.by}", first.skipped)
-        print_text("; ".join([line, *(str(note) for note in notes if note)]))
+        parts = [f"  {first.at or 'time unknown':<24}  {first.organizer}: {first.text}"]
+        if others:
+            parts.append(f"{len(others) + 1:,} times")
+        if first.by:
+            parts.append(f"by {first.by}")
+        if first.skipped:
+            parts.append(str(first.skipped))
+        print_text("; ".join(parts))
+
+
+def _truncated_to_minute(change: ListedChange) -> ListedChange:
+    return replace(change, at=(change.at or "")[:_MINUTE_CHARS])
 
 
 def print_lost_access(report: RestoreReport) -> None:
@@ -127,7 +144,8 @@ def print_lost_access(report: RestoreReport) -> None:
         print_text(
             f"Repeated {count:,} changes from the later state, which ends at {report.later_state_until}."
         )
-    if skipped := sum(bool(change.skipped) for change in report.later_changes):
+    skipped = len([change for change in report.later_changes if change.skipped])
+    if skipped:
         print_text(
             f"Skipped {skipped:,} changes. Give organizers the list above, so that they repeat their own, "
             "above all erasures."

@@ -358,11 +358,8 @@ def _handle_held_notices(config: Config, action: HeldNoticeAction, *, as_json: b
     from veltrix.app.process import run_on_fast_loop
     from veltrix.ops.restoring.restore import resolve_held_notices
 
-    count = run_on_fast_loop(
-        resolve_held_notices(
-            config, send=None if action is HeldNoticeAction.SHOW else action is HeldNoticeAction.SEND
-        )
-    )
+    send = None if action is HeldNoticeAction.SHOW else action is HeldNoticeAction.SEND
+    count = run_on_fast_loop(resolve_held_notices(config, send=send))
     if as_json:
         print_json({"notices": count, "done": action.value})
     else:

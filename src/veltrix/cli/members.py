@@ -99,19 +99,22 @@ def list_(
     refuse_alias(config, organizer)
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:
-        return [
-            {
-                "id": member.id,
-                "organizer": name,
-                "role": member.role.value,
-                "name": profile.name,
-                "email": profile.email,
-                "suspended": member.id in suspended,
-            }
-            for name in ([organizer] if organizer else await sign_ins.members.organizers())
-            for member in await sign_ins.members.members(name)
-            for profile in (sign_ins.profile(member),)
-        ]
+        rows = []
+        organizers = [organizer] if organizer else await sign_ins.members.organizers()
+        for name in organizers:
+            for member in await sign_ins.members.members(name):
+                profile = sign_ins.profile(member)
+                rows.append(
+                    {
+                        "id": member.id,
+                        "organizer": name,
+                        "role": member.role.value,
+                        "name": profile.name,
+                        "email": profile.email,
+                        "suspended": member.id in suspended,
+                    }
+                )
+        return rows
 
     suspended = suspended_ids(config)
     members = with_sign_ins(config, read)
@@ -122,7 +125,8 @@ def list_(
         console().print(f"No members. Invite one: veltrix member invite --organizer {organizer or 'acme'}")
     for row in members:
         team = "" if organizer else f"{row['organizer']}  "
-        person = " ".join(filter(None, (row["name"], row["email"], row["suspended"] and "(suspended)")))
+        remark = "(suspended)" if row["suspended"] else ""
+        person = " ".join(part for part in (row["name"], row["email"], remark) if part)
         print_line(f"{row['id']}  {team}{row['role']:<8} {person}".rstrip())
 
 

@@ -224,11 +224,13 @@ def _request_action(
         selection = _build_selection(organizer, filters, allow_empty=organizer is not None)
         if kind is AdminActionKind.REPLAY:
             selection = with_replay_defaults(selection)
-        nothing_is_held = kind is not AdminActionKind.REPLAY and not await ports.deliveries.search(
-            replace(selection, held=True), before=None, limit=1
-        )
+        nothing_is_held = False
+        if kind is not AdminActionKind.REPLAY:
+            held = await ports.deliveries.search(replace(selection, held=True), before=None, limit=1)
+            nothing_is_held = not held
         actions = []
-        for name in [organizer] if organizer is not None else await _organizers(ports, selection):
+        names = [organizer] if organizer is not None else await _organizers(ports, selection)
+        for name in names:
             action = build_notice_action(kind, name, selection, SystemClock().now_ms(), by=CLI_AUTHOR)
             number = await ports.notification_settings.add_action(action)
             actions.append({"order": number, "organizer": name})

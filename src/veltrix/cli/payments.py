@@ -68,7 +68,7 @@ def check(
             print_text(_format_difference(difference))
 
     compared = 0
-    items = list["OpenItem"]()
+    items: list[OpenItem] = []
     if key and file is None and data is None:
         for line in stream_json_lines(f"/v1/payment-comparison?{urlencode(query)}", url, key):
             compared = line["compared"]
@@ -104,9 +104,7 @@ def check_account(
     from veltrix.domain import limits
 
     report = request_json("POST", "/v1/payment-account/check" + ("/continue" if resume else ""), url, key)
-    while not report["test"] and ("test_webhook", "wait") in [
-        (step["name"], step["reason"]) for step in report["steps"]
-    ]:
+    while _awaits_test_webhook(report):
         time.sleep(limits.RETRY_MIN_S)  # wait for the test webhook; the server gives up after a minute
         report = request_json("POST", "/v1/payment-account/check/continue", url, key)
     if as_json:
@@ -119,6 +117,12 @@ def check_account(
                 print_text("Then run this command with --continue.")
     if report["state"] != "passed":
         raise typer.Exit(ExitCode.NEGATIVE)
+
+
+def _awaits_test_webhook(report: dict[str, Any]) -> bool:
+    if report["test"]:
+        return False
+    return any(step["name"] == "test_webhook" and step["reason"] == "wait" for step in report["steps"])
 
 
 def _check_stores(
@@ -159,14 +163,11 @@ def _format_difference(difference: dict[str, Any]) -> str:
 
     if not difference["payment"]:
         return f"{difference['said']}\n  {difference['remedy']}"
-    recorded, at_provider = (
-        amount(difference[field], difference["currency"], "en") for field in ("ours_minor", "theirs_minor")
-    )
-    location = (
-        f"\n  registration {difference['registration']} of event {difference['event']}"
-        if difference["event"]
-        else ""
-    )
+    recorded = amount(difference["ours_minor"], difference["currency"], "en")
+    at_provider = amount(difference["theirs_minor"], difference["currency"], "en")
+    location = ""
+    if difference["event"]:
+        location = f"\n  registration {difference['registration']} of event {difference['event']}"
     return (
         f"{difference['payment']} ({difference['provider_id']}): {difference['said']} "
         f"Here {recorded}, there {at_provider}.{location}"

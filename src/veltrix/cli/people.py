@@ -69,15 +69,21 @@ def erase(
             f"Erased {email} in {len(erased_events)} event(s), including the guests whom they registered. "
             "veltrix person export shows the remaining data."
         )
-        for invoice in (invoice for erasure in erasures for invoice in erasure.get("kept_invoices", ())):
+        for invoice in _entries_of(erasures, "kept_invoices"):
             print_text(f"The law demands that invoice {invoice['number']} is kept until {invoice['until']}.")
-        for entry in (reference for erasure in erasures for reference in erasure.get("kept_references", ())):
+        for entry in _entries_of(erasures, "kept_references"):
             print_text(f"The reference “{entry['reference']}” of {entry['registration']} stays in the log.")
-        for debt in (debt for erasure in erasures for debt in erasure.get("not_returned", ())):
+        for debt in _entries_of(erasures, "not_returned"):
             print_text(
                 f"You still owe {email} {_format_totals([debt])} for {debt['registration']}. "
                 "Ask them now where to send it: nobody else knows their address any more."
             )
+
+
+def _entries_of(erasures: list[dict[str, Any]], field: str) -> Iterator[dict[str, Any]]:
+    """Yield the entries of one optional list field in the API's responses to all erasures."""
+    for erasure in erasures:
+        yield from erasure.get(field, ())
 
 
 def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> Iterator[dict[str, Any]]:

@@ -50,9 +50,8 @@ def setup(
     from veltrix.ops.setup.server.settings import plan_settings
 
     named_settings = {"smtp.host": smtp_host, "smtp.username": smtp_user, "replica.url": replica}
-    options = {key: value for key, value in named_settings.items() if value} | dict(
-        map(_parse_setting, more or ())
-    )
+    options = {key: value for key, value in named_settings.items() if value}
+    options.update(_parse_setting(text) for text in more or ())
     _check_arguments(domain.lower(), email, is_first_run=not os.path.lexists(SYSTEM_FILE))
     require_supported_machine()
     settings = plan_settings(SYSTEM_FILE, domain.lower(), email, options, unattended=yes)

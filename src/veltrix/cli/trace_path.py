@@ -101,17 +101,16 @@ class CommandTrace:
                 Step("planned", notice.planned_ms, f"{notice.kind} by {notice.channel}: {notice.notice}")
             )
             for attempt in notice.attempts:
-                result = (
-                    f"{attempt.outcome}{_code_suffix(attempt)}"
-                    f"{f': {attempt.detail}' if attempt.detail else ''}"
-                )
+                result = _with_detail(f"{attempt.outcome}{_code_suffix(attempt)}", attempt.detail)
                 steps.append(Step("sending", attempt.started_ms, f"attempt {attempt.number}"))
                 steps.append(Step("sent", attempt.ended_ms, result))
             if not notice.attempts or notice.status not in ("accepted", "refused"):
-                steps.append(
-                    Step("stands", None, f"{notice.status}{f': {notice.detail}' if notice.detail else ''}")
-                )
+                steps.append(Step("stands", None, _with_detail(notice.status, notice.detail)))
         return steps
+
+
+def _with_detail(text: str, detail: str) -> str:
+    return f"{text}: {detail}" if detail else text
 
 
 def _describe_outcome(decision: Decision) -> str:
@@ -172,9 +171,15 @@ def with_elapsed_times(steps: Sequence[Step]) -> list[tuple[Step, int | None]]:
     notices_start_ms: int | None = None
     for step in steps:
         if step.name == "planned":
-            previous_ms = notices_start_ms = previous_ms if notices_start_ms is None else notices_start_ms
-        pairs.append((step, None if step.at_ms is None or previous_ms is None else step.at_ms - previous_ms))
-        previous_ms = step.at_ms if step.at_ms is not None else previous_ms
+            if notices_start_ms is None:
+                notices_start_ms = previous_ms
+            previous_ms = notices_start_ms
+        elapsed_ms = None
+        if step.at_ms is not None:
+            if previous_ms is not None:
+                elapsed_ms = step.at_ms - previous_ms
+            previous_ms = step.at_ms
+        pairs.append((step, elapsed_ms))
     return pairs
 
 

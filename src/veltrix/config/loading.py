@@ -78,7 +78,9 @@ def read_sections(file: Path) -> dict[str, dict[str, Any]]:
     Each value is validated on its own, and no other file is opened. Raises `ConfigError`.
     """
     raw_values, problems = read_file(file)
-    if problems := problems + _parse_values(raw_values)[1]:
+    _, invalid = _parse_values(raw_values)
+    problems = problems + invalid
+    if problems:
         raise ConfigError(problems)
     sections: dict[str, dict[str, Any]] = {}
     for key, entry in raw_values.items():
@@ -195,14 +197,8 @@ def _read_password(section: str, values: dict[str, Any], origins: dict[str, Orig
 
 
 def _build_config(values: Mapping[str, Any]) -> Config:
-    sections = {
-        name: definition(
-            **{
-                setting.attribute: values[setting.key]
-                for setting in SETTINGS.values()
-                if setting.section == name
-            }
-        )
-        for name, definition in SECTIONS.items()
-    }
+    sections = {}
+    for name, section_class in SECTIONS.items():
+        settings = [setting for setting in SETTINGS.values() if setting.section == name]
+        sections[name] = section_class(**{setting.attribute: values[setting.key] for setting in settings})
     return Config(**sections)

@@ -82,7 +82,7 @@ def format_value(value: Any, setting: Setting | None = None) -> str:
 
     if isinstance(value, Secret) or (setting is not None and isinstance(setting.kind, SecretText)):
         return "********"
-    text = {True: "true", False: "false"}[value] if isinstance(value, bool) else _one_line(value)
+    text = str(value).lower() if isinstance(value, bool) else _one_line(value)
     return text if len(text) <= SHOWN_MAX_CHARS else f"{text[: SHOWN_MAX_CHARS - 1]}…"
 
 
@@ -241,14 +241,12 @@ def _unknown_variable(variable: str, text: str, known: Mapping[str, Setting]) ->
         name.removeprefix(ENVIRONMENT_PREFIX).lower(): name for name in [*known, FILE_VARIABLE]
     }
     suffix = variable.removeprefix(ENVIRONMENT_PREFIX).lower()
-    suggestion = next(
-        (name for name in variables_by_suffix if name.endswith(f"_{suffix}")), None
-    ) or closest_name(suffix, variables_by_suffix)
-    remedy = (
-        f"did you mean {variables_by_suffix[suggestion]}?"
-        if suggestion
-        else "unset it (veltrix config reference lists all)"
-    )
+    with_same_ending = [name for name in variables_by_suffix if name.endswith(f"_{suffix}")]
+    suggestion = with_same_ending[0] if with_same_ending else closest_name(suffix, variables_by_suffix)
+    if suggestion:
+        remedy = f"did you mean {variables_by_suffix[suggestion]}?"
+    else:
+        remedy = "unset it (veltrix config reference lists all)"
     value = "********" if looks_secret(variable) else format_value(text)
     return Problem(variable, value, "environment", "is not a known variable", remedy)
 

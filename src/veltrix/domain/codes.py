@@ -53,7 +53,9 @@ def locked_ticket_types(spec: EventSpec) -> frozenset[str]:
 def codes_of_rebooked(registration: Registration) -> list[str]:
     """Return the codes that still count as used here after tickets were rebooked to another occurrence."""
     codes = [ticket.code for ticket in registration.items if ticket.rebooked]
-    return [code for code in (*codes, registration.access_code) if code] if codes else []
+    if not codes:
+        return []
+    return [code for code in (*codes, registration.access_code) if code]
 
 
 def times_used(uses: Mapping[str, int], name: str) -> int:
@@ -62,7 +64,8 @@ def times_used(uses: Mapping[str, int], name: str) -> int:
     if not slash:
         return uses.get(name, 0)
     bitmap_index, bit = divmod(int(number), _CODES_PER_BITMAP)
-    return uses.get(f"{batch_key}/{bitmap_index}", 0) >> bit & 1
+    bitmap = uses.get(f"{batch_key}/{bitmap_index}", 0)
+    return (bitmap >> bit) & 1
 
 
 def codes_used(uses: Mapping[str, int], batch: str) -> int:
@@ -77,8 +80,10 @@ def count_use(uses: dict[str, int], name: str, change: int) -> None:
         uses[name] = uses.get(name, 0) + change
         return
     bitmap_index, bit = divmod(int(number), _CODES_PER_BITMAP)
-    name = f"{batch_key}/{bitmap_index}"
-    uses[name] = uses.get(name, 0) | 1 << bit if change > 0 else uses.get(name, 0) & ~(1 << bit)
+    bitmap_name = f"{batch_key}/{bitmap_index}"
+    bitmap = uses.get(bitmap_name, 0)
+    mask = 1 << bit
+    uses[bitmap_name] = (bitmap | mask) if change > 0 else (bitmap & ~mask)
 
 
 def is_invitation_used(uses: Mapping[str, int], number: int) -> bool:

@@ -253,7 +253,9 @@ def _decide_preceding(
     Their facts remain even if the command itself is refused.
     """
     facts: list[Fact] = []
-    for command in rules.preceding_commands(event, envelope.body) if rules.preceding_commands else ():
+    if not rules.preceding_commands:
+        return facts
+    for command in rules.preceding_commands(event, envelope.body):
         context = Context(
             state, event, envelope, arrival_number(state.generation, offset), now_ms, by_registrant=False
         )
@@ -399,9 +401,10 @@ def _promote(
         for fact in facts:
             _apply(rules, state, event, fact, now_ms)
             promoted.append(fact)
-            for further in further_facts(event, fact, fact.together[1:], now_ms) if fact.together else ():
-                _apply(rules, state, event, further, now_ms)
-                promoted.append(further)
+            if fact.together:
+                for further in further_facts(event, fact, fact.together[1:], now_ms):
+                    _apply(rules, state, event, further, now_ms)
+                    promoted.append(further)
         if not rules.promotes_in_rounds or len(promoted) == limit:
             event.is_waitlist_checked = False
             return promoted

@@ -38,8 +38,15 @@ def tag_of(text: str) -> str | None:
 def canonical_tag(tag: str) -> str:
     """A tag in its recommended spelling (RFC 5646, 2.1.1): `zh-Hant-TW`."""
     language, *rest = tag.replace("_", "-").lower().split("-")
-    # Two-letter subtags are regions, and four-letter subtags are scripts.
-    return "-".join([language, *({2: part.upper(), 4: part.title()}.get(len(part), part) for part in rest)])
+    subtags = [language]
+    for part in rest:
+        if len(part) == 2:  # a region
+            subtags.append(part.upper())
+        elif len(part) == 4:  # a script
+            subtags.append(part.title())
+        else:
+            subtags.append(part)
+    return "-".join(subtags)
 
 
 def best_tag(wanted: Iterable[str], offered: Iterable[str]) -> str | None:
@@ -67,16 +74,15 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
         offered_parts = _subtags(tag)
         if offered_parts[0] != parts[0]:
             continue
-        common_length = next(
-            (
-                index
-                for index, (part, other) in enumerate(zip(parts, offered_parts, strict=False))
-                if part != other
-            ),
-            min(len(parts), len(offered_parts)),
-        )
+        common_length = 0
+        for part, offered_part in zip(parts, offered_parts, strict=False):
+            if part != offered_part:
+                break
+            common_length += 1
         # Prefer the same script, then a tag that is a prefix of `wanted`, then the most subtags in common.
-        score = _script(parts) == _script(offered_parts), common_length == len(offered_parts), common_length
+        has_same_script = _script(parts) == _script(offered_parts)
+        is_prefix = common_length == len(offered_parts)
+        score = (has_same_script, is_prefix, common_length)
         if score > best_score:
             best, best_score = tag, score
     return best

@@ -36,7 +36,8 @@ class Lapses:
 
         With `all_day`, a time slot lasts until the end of its day.
         """
-        if (key := (kind, channel, all_day)) not in self._until_ms:
+        key = (kind, channel, all_day)
+        if key not in self._until_ms:
             self._until_ms[key] = offered_until_ms(self._spec, kind, channel, all_day=all_day)
         return self._until_ms[key]
 
@@ -84,8 +85,10 @@ class Lapses:
         """The order whose waiting ticket lapsed first, if any has lapsed."""
         if self._queue is None:
             self._queue = sorted(filter(None, map(self._queue_entry, orders.values())))
-        while self._queue and self._queue[0][0] <= now_ms:
-            _, _, order_id = self._queue[0]
+        while self._queue:
+            lapses_ms, _, order_id = self._queue[0]
+            if lapses_ms > now_ms:
+                break
             order = orders.get(order_id)
             if self._queue_entry(order) == self._queue[0]:
                 return order

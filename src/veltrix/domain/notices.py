@@ -446,9 +446,9 @@ def fan_out(fact: Fact) -> NoticeKind | None:
 
 def changes_only_join_url(fact: Fact) -> bool:
     """Return whether the join URL is the only announced change, which concerns only valid ticket holders."""
-    return (ANNOUNCED_CHANGES | {DRAW_TIME_CHANGED}).intersection((fact.reason or "").split(",")) == {
-        "join_url"
-    }
+    changed = set((fact.reason or "").split(","))
+    announced = changed & (ANNOUNCED_CHANGES | {DRAW_TIME_CHANGED})
+    return announced == {"join_url"}
 
 
 def day_of(fact: Fact, spec: EventSpec) -> Day | None:
@@ -546,9 +546,9 @@ def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | No
     if awaits_transfer(registration):
         days = spec.payment.transfer.remind_days if spec.payment and spec.payment.transfer else 0
     assert registration.hold_deadline_ms is not None, "an order that awaits payment has a deadline"
-    return (
-        min(registration.hold_deadline_ms, spec.effective_end_ms()) - days * limits.DAY_MS if days else None
-    )
+    if not days:
+        return None
+    return min(registration.hold_deadline_ms, spec.effective_end_ms()) - days * limits.DAY_MS
 
 
 def has_days_to_pay(registration: Registration) -> bool:
@@ -661,9 +661,10 @@ def _transfer_addressees(fact: Fact, after: Registration) -> Iterator[Addressee]
         yield _contact(NoticeKind.HANDED_OVER, before)
     else:
         yield _contact(NoticeKind.TICKET_HANDED_OVER, after)
-    for ticket in before.items if before is not None else ():
+    if before is None:
+        return
+    for ticket in before.items:
         if ticket.number == fact.ticket_number and ticket.payload is not None:
-            assert before is not None
             kind = NoticeKind.TICKET_WITHDRAWN if ticket.person is UNSET else NoticeKind.HANDED_OVER
             yield _attendee(kind, before, ticket)
 

@@ -56,7 +56,7 @@ MUTANTS = (
         "a donation is refunded like a ticket",
         Law.DONATIONS,
         2003,
-        Patch("veltrix.domain.money.returns", "in donations if rules", "in () if rules"),
+        Patch("veltrix.domain.money.returns", "in order.donations(with_ended=with_ended)}", "in ()}"),
     ),
     MoneyMutant(
         "a replaced order row stays in the totals",

@@ -62,10 +62,10 @@ def prepare_epoch(client: EtcdClient) -> bool:
     """Write the first epoch if there is none; returns whether it was written. Several processes may call it
     at the same time."""
     key = KeyNames(client.prefix).epoch
-    return (
-        client.get_with_revision(key)[0] is None
-        and client.txn([changed_at(key, revision=0)], [put(key, b"1")]).succeeded
-    )
+    entry, _ = client.get_with_revision(key)
+    if entry is not None:
+        return False
+    return client.txn([changed_at(key, revision=0)], [put(key, b"1")]).succeeded
 
 
 def record_log(client: EtcdClient, log: LogIdentity) -> None:

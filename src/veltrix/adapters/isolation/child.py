@@ -38,7 +38,8 @@ def main(folder: str, channel_fd: str, confined_to: str, *limits: str) -> int:
     modules are installed.
     """
     memory_bytes, file_bytes, cpu_s = map(int, limits[:3])
-    os.nice(_BACKGROUND_NICENESS if limits[3:] else _NICENESS)
+    is_background = len(limits) > 3
+    os.nice(_BACKGROUND_NICENESS if is_background else _NICENESS)
     for kind, soft_limit, margin in (
         (resource.RLIMIT_AS, memory_bytes, 0),
         (resource.RLIMIT_FSIZE, file_bytes, 0),
@@ -72,7 +73,9 @@ def _confine(folder: str, modules: list[str]) -> None:
     """
     code_folders = {Path(os.__file__).parent}
     for name in modules:
-        code_folders.add(Path(str(importlib.import_module(name).__file__)).parents[name.count(".")])
+        module_file = Path(str(importlib.import_module(name).__file__))
+        package_depth = name.count(".")
+        code_folders.add(module_file.parents[package_depth])
     landlock.confine((folder, *code_folders))
 
 
@@ -87,7 +90,8 @@ def _run_next_task(channel: socket.socket, folder: str) -> None:
 
 
 def _peak_bytes() -> int:
-    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
+    unit_bytes = 1 if sys.platform == "darwin" else 1024
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit_bytes
 
 
 def _end_with_parent(folder: str) -> None:

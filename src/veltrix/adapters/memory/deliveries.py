@@ -39,6 +39,18 @@ from veltrix.ports.notification.notices import (
 )
 
 
+def _backlog_of(target: str, entries: Sequence[NoticeEntry]) -> Backlog:
+    creation_times_ms = []
+    for entry in entries:
+        exceeds_own_budget = entry.detail == OVER_BUDGET and entry.notice.own_account
+        if not entry.held and not exceeds_own_budget:
+            creation_times_ms.append(entry.notice.created_ms)
+    oldest_ms = min(creation_times_ms, default=None)
+    next_due_ms = min((entry.due_ms for entry in entries if entry.due_ms is not None), default=None)
+    held_count = sum(entry.held for entry in entries)
+    return Backlog(target, entries[0].notice.channel, len(entries), oldest_ms, next_due_ms, held_count)
+
+
 class MemoryDeliveries(NoticeRows):
     """The in-memory implementation of the ports `Deliveries` and `ActionExecutor`."""
 
@@ -76,24 +88,7 @@ class MemoryDeliveries(NoticeRows):
         for entry in self._entries.values():
             if entry.status in (NoticeStatus.PENDING, NoticeStatus.UNKNOWN):
                 waiting.setdefault(entry.notice.target, []).append(entry)
-        return [
-            Backlog(
-                target,
-                entries[0].notice.channel,
-                len(entries),
-                min(
-                    (
-                        entry.notice.created_ms
-                        for entry in entries
-                        if not (entry.held or (entry.detail == OVER_BUDGET and entry.notice.own_account))
-                    ),
-                    default=None,
-                ),
-                min((entry.due_ms for entry in entries if entry.due_ms is not None), default=None),
-                sum(entry.held for entry in entries),
-            )
-            for target, entries in sorted(waiting.items())
-        ]
+        return [_backlog_of(target, entries) for target, entries in sorted(waiting.items())]
 
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
         self._check_open()
@@ -179,7 +174,8 @@ class MemoryDeliveries(NoticeRows):
         return self._mail_usage.get(target, ([], 0))
 
     async def change_mail_usage(self, target: str, usage: Usage, version: int) -> bool:
-        if (await self.mail_usage(target))[1] != version:
+        _, stored_version = await self.mail_usage(target)
+        if stored_version != version:
             return False
         self._mail_usage[target] = list(usage), version + 1
         return True
@@ -224,9 +220,11 @@ class MemoryDeliveries(NoticeRows):
         entry = self._entries.get(notice)
         if entry is not None and entry.status in (NoticeStatus.ACCEPTED, NoticeStatus.ATTEMPTING):
             entry.status, entry.detail, entry.due_ms = NoticeStatus.REFUSED, detail, due_ms
-            entry.attempts_before_reopen, entry.fence = entry.attempts, entry.fence + 1
+            entry.attempts_before_reopen = entry.attempts
+            entry.fence += 1
             if due_ms is not None:
-                entry.status, self._open_entries[notice] = NoticeStatus.PENDING, entry
+                entry.status = NoticeStatus.PENDING
+                self._open_entries[notice] = entry
 
     async def change_target(self, target: Target) -> bool:
         self._check_open()

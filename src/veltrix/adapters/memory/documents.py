@@ -85,13 +85,13 @@ class MemoryDocuments:
             for document in self._documents.values()
             if document.kind == kind and 0 < document.due_ms <= now_ms and document.organizer not in without
         ]
-        return sorted(matches, key=lambda document: (document.due_ms, document.organizer, document.id))[
-            :limit
-        ]
+        matches.sort(key=lambda document: (document.due_ms, document.organizer, document.id))
+        return matches[:limit]
 
     async def next_due(self, kinds: Sequence[str]) -> dict[str, int]:
         self._check_open()
-        wanted, earliest_ms = set(kinds), dict[str, int]()
+        wanted = set(kinds)
+        earliest_ms: dict[str, int] = {}
         for document in self._documents.values():
             if document.due_ms and document.kind in wanted:
                 earliest_ms[document.kind] = min(

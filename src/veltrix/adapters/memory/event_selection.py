@@ -33,7 +33,9 @@ def select_events(rows: Mapping[str, EventRow], query: EventQuery, after: str = 
     events = [row.event for _, row in sorted(rows.items()) if _matches(row.event, query)]
     if query.having and query.distinct:
         # Keep one event for each value of the trait, such as one for each bank account.
-        events = [*{_TRAITS[query.having](event.spec): event for event in events}.values()]
+        trait_of = _TRAITS[query.having]
+        event_by_trait = {trait_of(event.spec): event for event in events}
+        events = list(event_by_trait.values())
     sort_key = _SORT_KEYS[query.order]
     if after:
         if after not in rows and query.order is not EventOrder.ID:
@@ -62,7 +64,7 @@ def _matches(event: Event, query: EventQuery) -> bool:
 def _are_answers_due(event: Event, from_ms: int, until_ms: int) -> bool:
     """Whether the event's form answers become due for deletion within this period."""
     days = event.spec.answers_kept_days
-    return (
-        days is not None
-        and from_ms <= max(event.spec.effective_end_ms() + days * limits.DAY_MS, event.changed_ms) <= until_ms
-    )
+    if days is None:
+        return False
+    due_ms = max(event.spec.effective_end_ms() + days * limits.DAY_MS, event.changed_ms)
+    return from_ms <= due_ms <= until_ms

@@ -116,6 +116,7 @@ class MemoryLedger(MemoryQueries):
 
     async def large_events(self, partition: int) -> list[str]:
         self._check_open()
+        # Events with a pending draw come first, and then those with the most tickets.
         ranked = sorted(
             (not row.event.has_pending_draw, -row.next_ticket_number, event)
             for event, row in self._tables.events.items()
@@ -245,9 +246,11 @@ class MemoryLedger(MemoryQueries):
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
         self._check_open()
         stored = self._tables.partitions.get(partition)
+        if stored is None:
+            return []
         return [
             (decision.offset, decision.event, decision.person)
-            for decision in (stored.decisions if stored is not None else ())
+            for decision in stored.decisions
             if decision.kind == ERASE_PERSON_KIND
             and decision.outcome is Outcome.ACCEPTED
             and decision.person is not None
@@ -260,7 +263,9 @@ class MemoryLedger(MemoryQueries):
         self._check_open()
         stored = self._tables.partitions.get(partition)
         unaccepted: list[Decision] = []
-        for decision in [] if stored is None else stored.decisions[max(0, after_offset + 1) :]:
+        if stored is None:
+            return unaccepted
+        for decision in stored.decisions[max(0, after_offset + 1) :]:
             if len(unaccepted) == limit or decision.log_time_ms >= before_ms:
                 break
             if decision.key_id is not None and decision.outcome is not Outcome.ACCEPTED:
@@ -304,9 +309,10 @@ class MemoryLedger(MemoryQueries):
         )
         if row.event.has_pending_draw:
             state.add_entries([registrations[id_] for _, id_ in self._tables.arrivals.get(event_id, ())])
-        for registration in registrations.values() if state.counters.unpaid_tickets else ():
-            if registration.event == event_id:
-                state.count_unpaid(registration)
+        if state.counters.unpaid_tickets:
+            for registration in registrations.values():
+                if registration.event == event_id:
+                    state.count_unpaid(registration)
         return state
 
     def _person(self, key: tuple[str, str]) -> Person:

@@ -78,10 +78,10 @@ class MemoryNotificationSettings:
         existing = [other for other in self._secrets.values() if other.endpoint == secret.endpoint]
         if secret.id in self._secrets or len(existing) >= limits.WEBHOOK_SECRETS_MAX:
             raise Rejected(f"an endpoint has {limits.WEBHOOK_SECRETS_MAX} secrets at the most, each once")
-        for other in existing if others_end_ms is not None else ():
-            assert others_end_ms is not None
-            if other.scheme is secret.scheme and (other.ends_ms is None or other.ends_ms > others_end_ms):
-                self._secrets[other.id] = replace(other, ends_ms=others_end_ms)
+        if others_end_ms is not None:
+            for other in existing:
+                if other.scheme is secret.scheme and (other.ends_ms is None or other.ends_ms > others_end_ms):
+                    self._secrets[other.id] = replace(other, ends_ms=others_end_ms)
         self._secrets[secret.id] = secret
         self._revision += 1
 
@@ -164,9 +164,10 @@ class MemoryNotificationSettings:
     async def add_action(self, action: AdminAction) -> int:
         """Append an action and return its number. A repeated `request` id gets the existing number."""
         self._check_open()
-        for stored in self._actions if action.request else ():
-            if stored.request == action.request:
-                return stored.seq
+        if action.request:
+            for stored in self._actions:
+                if stored.request == action.request:
+                    return stored.seq
         self._actions.append(replace(action, seq=len(self._actions) + 1))
         return len(self._actions)
 
@@ -183,16 +184,16 @@ class MemoryNotificationSettings:
         The address "" matches test mails, which have neither `addresses` nor a `target`.
         """
         self._check_open()
-        return [
-            action
-            for action in self._actions
-            if (action.organizer, action.kind) == (organizer, AdminActionKind.DIRECT_MAIL)
-            and action.payload
-            and (
-                ("".join(action.addresses) in addresses and (action.addresses or not action.target))
-                or (action.by and action.by in addresses)
-            )
-        ]
+        mails = []
+        for action in self._actions:
+            is_direct_mail = action.organizer == organizer and action.kind == AdminActionKind.DIRECT_MAIL
+            if not is_direct_mail or not action.payload:
+                continue
+            is_recipient = "".join(action.addresses) in addresses and (action.addresses or not action.target)
+            is_sender = action.by and action.by in addresses
+            if is_recipient or is_sender:
+                mails.append(action)
+        return mails
 
     async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
         for action in await self.direct_mails(organizer, addresses):

@@ -138,9 +138,7 @@ class MemoryQueries:
         decision = self._tables.commands.get(command)
         if decision is None:
             return None
-        if decision.own_seq is None:
-            return decision, None
-        return decision, self._tables.partitions[decision.partition].facts[decision.own_seq - 1]
+        return decision, self._own_fact(decision)
 
     async def history(
         self, event: str, person: str, after: int, limit: int
@@ -151,16 +149,12 @@ class MemoryQueries:
             (decision for decision in decisions if decision.offset > after),
             key=lambda decision: decision.offset,
         )[:limit]
-        partitions = self._tables.partitions
-        return [
-            (
-                decision,
-                None
-                if decision.own_seq is None
-                else partitions[decision.partition].facts[decision.own_seq - 1],
-            )
-            for decision in page
-        ]
+        return [(decision, self._own_fact(decision)) for decision in page]
+
+    def _own_fact(self, decision: Decision) -> NumberedFact | None:
+        if decision.own_seq is None:
+            return None
+        return self._tables.partitions[decision.partition].facts[decision.own_seq - 1]
 
     async def head(self, partition: int) -> PartitionHead | None:
         self._check_open()
@@ -184,9 +178,10 @@ class MemoryQueries:
     async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
         self._check_open()
         stored = self._tables.partitions.get(partition)
+        decisions = stored.decisions if stored else ()
         offsets = (
             decision.offset
-            for decision in (stored.decisions if stored else ())
+            for decision in decisions
             if decision.event in events and decision.kind != "check_in" and first <= decision.offset < end
         )
         blocks = (

@@ -213,11 +213,9 @@ class HttpClient:
                 return connection
 
     async def _connect(self, target: Target) -> HttpConnection:
-        guard = (
-            None
-            if self._address_policy is None
-            else Guard(self._address_policy, listed_only=not target.secure)
-        )
+        guard = None
+        if self._address_policy is not None:
+            guard = Guard(self._address_policy, listed_only=not target.secure)
         if target.secure and (proxy := self._route.proxy_for(target.host)):
             sock = await self._tunnel(proxy, target, guard)
         else:

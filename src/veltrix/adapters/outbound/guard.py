@@ -23,7 +23,7 @@ _OUTBOUND_LOOKUPS_MAX: Final = 8
 _OUTBOUND_NAMES_KEPT_S: Final = 10
 
 AddrInfo = tuple[Any, Any, int, str, tuple[Any, ...]]
-"""A result of `socket.getaddrinfo`. `info[4][0]` is its IP address."""
+"""A result of `socket.getaddrinfo`."""
 ResolveFunction = Callable[[str, int], Awaitable[list[AddrInfo]]]
 
 
@@ -47,9 +47,10 @@ class Guard:
 
     def select(self, infos: list[AddrInfo]) -> list[AddrInfo]:
         """The allowed addresses. Raises `Forbidden` if there are none."""
-        if allowed := [info for info in infos if self.refusal(info[4][0]) is None]:
+        allowed = [info for info in infos if self.refusal(_ip_address(info)) is None]
+        if allowed:
             return allowed
-        address = infos[0][4][0]
+        address = _ip_address(infos[0])
         raise Forbidden(address, self.refusal(address) or "")
 
     def refusal(self, host: str) -> str | None:
@@ -90,7 +91,7 @@ class HostResolver:
 
     async def addresses(self, host: str) -> list[str]:
         """The addresses of a name as text, without the cache. Raises `OSError` if it has none."""
-        return [info[4][0] for info in await self._resolve_uncached(host, 0)]
+        return [_ip_address(info) for info in await self._resolve_uncached(host, 0)]
 
     async def close(self) -> None:
         """Stop resolving, without waiting for lookups that hang."""
@@ -132,6 +133,12 @@ class GuardedSockets:
 
     async def close(self) -> None:
         await self._resolver.close()
+
+
+def _ip_address(info: AddrInfo) -> str:
+    _family, _type, _protocol, _canonical_name, socket_address = info
+    address: str = socket_address[0]
+    return address
 
 
 def _retrieve_exception(task: asyncio.Task[list[AddrInfo]]) -> None:

@@ -77,6 +77,7 @@ async def open_tunnel(connection: socket.socket, proxy: URL, host: str, port: in
         head += received
         if not received or len(head) > limits.OUTBOUND_HEAD_MAX_BYTES:
             raise OSError("the proxy did not answer")
-    status = match[1].decode() if (match := _STATUS_LINE.match(head)) else "without HTTP"
+    status_line = _STATUS_LINE.match(head)
+    status = status_line[1].decode() if status_line else "without HTTP"
     if not status.startswith("2"):
         raise OSError(f"the proxy answered {status}")

@@ -95,16 +95,20 @@ _BALANCE_PATH: Final = "/v2/balances/primary"
 _OTHER_DEDUCTIONS: Final = {"reservations": Detour.RESERVE, "repayments": None}
 """The deductions from a transaction besides fees: money held in reserve, and loan repayments."""
 _TRANSACTION_KINDS: Final = {
-    name: kind
-    for kind, names in {
-        MovementKind.PAYMENT: "payment capture",
-        MovementKind.REFUND: "refund returned-refund",
-        MovementKind.DISPUTE: "chargeback chargeback-reversal",
-        MovementKind.FEE: "payment-fee failed-payment-fee fee-prepayment invoice-compensation",
-        MovementKind.PAYOUT: "outgoing-transfer outgoing-custom-amount-transfer canceled-transfer "
-        "returned-transfer",
-    }.items()
-    for name in names.split()
+    "payment": MovementKind.PAYMENT,
+    "capture": MovementKind.PAYMENT,
+    "refund": MovementKind.REFUND,
+    "returned-refund": MovementKind.REFUND,
+    "chargeback": MovementKind.DISPUTE,
+    "chargeback-reversal": MovementKind.DISPUTE,
+    "payment-fee": MovementKind.FEE,
+    "failed-payment-fee": MovementKind.FEE,
+    "fee-prepayment": MovementKind.FEE,
+    "invoice-compensation": MovementKind.FEE,
+    "outgoing-transfer": MovementKind.PAYOUT,
+    "outgoing-custom-amount-transfer": MovementKind.PAYOUT,
+    "canceled-transfer": MovementKind.PAYOUT,
+    "returned-transfer": MovementKind.PAYOUT,
 }
 
 
@@ -334,12 +338,12 @@ class Mollie(HttpProvider):
                 await self._http.request("POST", path, account.secret, _Refund, key=key, json=body)
             )
         except Conflict as error:
-            if same_amount_times_ms := [
+            same_amount_times_ms = [
                 refund.at_ms for refund in existing_refunds if refund.amount_minor == order.amount_minor
-            ]:
-                raise RefundPostponed(
-                    str(error), max(same_amount_times_ms) + _SAME_AMOUNT_REFUND_DELAY_MS
-                ) from error
+            ]
+            if same_amount_times_ms:
+                retry_ms = max(same_amount_times_ms) + _SAME_AMOUNT_REFUND_DELAY_MS
+                raise RefundPostponed(str(error), retry_ms) from error
             raise
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:

@@ -98,18 +98,15 @@ _MINIMUM_MINOR: Final = {
     "HUF": 17_500,
 }
 _PERMISSION_NAMES: Final = {
-    step: permissions
-    for steps, permissions in {
-        "checkouts method test_payment": "Checkout Sessions (Write)",
-        "payments": "Payment Intents (Read), Charges (Read)",
-        "refunds test_refund": "Refunds (Write)",
-        "disputes test_dispute": "Disputes (Read)",
-        "balance test_balance": "Balance (Read), Balance transaction sources (Read)",
-        "payouts": "Payouts (Read), Balance (Read)",
-        "webhook": "Webhook Endpoints (Write)",
-    }.items()
-    for step in steps.split()
+    **dict.fromkeys(("checkouts", "method", "test_payment"), "Checkout Sessions (Write)"),
+    "payments": "Payment Intents (Read), Charges (Read)",
+    **dict.fromkeys(("refunds", "test_refund"), "Refunds (Write)"),
+    **dict.fromkeys(("disputes", "test_dispute"), "Disputes (Read)"),
+    **dict.fromkeys(("balance", "test_balance"), "Balance (Read), Balance transaction sources (Read)"),
+    "payouts": "Payouts (Read), Balance (Read)",
+    "webhook": "Webhook Endpoints (Write)",
 }
+"""The permissions that each step of the account check needs, as Stripe names them."""
 _READ_PROBES: Final = {
     Permission.CHECKOUTS: ("checkout/sessions",),
     Permission.PAYMENTS: ("payment_intents", "charges"),
@@ -560,7 +557,7 @@ class Stripe(HttpProvider):
         movements = [movement for dispute in disputes.data for movement in dispute.balance_transactions]
         fees = sum(movement.fee for movement in movements if movement.currency == currency)
         dispute_fee_minor = from_stripe(fees, currency.upper())
-        payment_fee_minor = payment.fee_minor
+        total_fee_minor = None if payment.fee_minor is None else payment.fee_minor + dispute_fee_minor
         deadlines_s = [
             dispute.evidence_details.due_by
             for dispute in disputes.data
@@ -578,9 +575,7 @@ class Stripe(HttpProvider):
             ),
             withdrawn_minor=withdrawn_minor,
             respond_by_ms=min(filter(None, deadlines_s), default=0) * 1000,
-            fee_minor=payment_fee_minor
-            if payment_fee_minor is None
-            else payment_fee_minor + dispute_fee_minor,
+            fee_minor=total_fee_minor,
         )
 
     async def _endpoints(self, account: ProviderAccount, url: str) -> list[_Endpoint]:
@@ -673,8 +668,9 @@ def _withdrawn_amount(dispute: _Dispute, currency: str) -> int:
     movements = dispute.balance_transactions
     if all(movement.currency == currency for movement in movements):
         return -sum(movement.amount for movement in movements)
-    is_withdrawn = sum((movement.amount < 0) - (movement.amount > 0) for movement in movements) > 0
-    return dispute.amount if is_withdrawn else 0
+    debit_count = sum(movement.amount < 0 for movement in movements)
+    credit_count = sum(movement.amount > 0 for movement in movements)
+    return dispute.amount if debit_count > credit_count else 0
 
 
 def _page_after(after: str) -> dict[str, Any]:

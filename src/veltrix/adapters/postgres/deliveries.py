@@ -228,22 +228,26 @@ class PostgresDeliveries:
         """
         notice_filter = _filter_of_action(action)
         values = (
-            *(action.seq, at.seq, at.place, action.kind.value, now_ms, action.created_ms, limits.ACTION_PAGE),
-            *(
-                action.target,
-                list(action.addresses),
-                action.organizer,
-                list(notice_filter.ids),
-                notice_filter.event,
-            ),
-            *(
-                notice_filter.registration,
-                sorted(notice_filter.statuses),
-                notice_filter.channel,
-                notice_filter.target,
-                notice_filter.kind,
-            ),
-            *(notice_filter.since_ms, notice_filter.until_ms, notice_filter.held),
+            action.seq,
+            at.seq,
+            at.place,
+            action.kind.value,
+            now_ms,
+            action.created_ms,
+            limits.ACTION_PAGE,
+            action.target,
+            list(action.addresses),
+            action.organizer,
+            list(notice_filter.ids),
+            notice_filter.event,
+            notice_filter.registration,
+            sorted(notice_filter.statuses),
+            notice_filter.channel,
+            notice_filter.target,
+            notice_filter.kind,
+            notice_filter.since_ms,
+            notice_filter.until_ms,
+            notice_filter.held,
             *columns([notice_row(notice) for notice in notices], NOTICE_PARAMETERS),
         )
         (row,) = await self._write_notices(
@@ -267,19 +271,18 @@ class PostgresDeliveries:
         rows = await self._read(
             "SELECT usage, version FROM notification.mail_usage WHERE target = $1", target
         )
-        return (msgspec.json.decode(rows[0][0], type=Usage), rows[0][1]) if rows else ([], 0)
+        if not rows:
+            return [], 0
+        usage_json, version = rows[0]
+        return msgspec.json.decode(usage_json, type=Usage), version
 
     async def change_mail_usage(self, target: str, usage: Usage, version: int) -> bool:
         return bool(await self._write(_PUT_USAGE, (target, msgspec.json.encode(usage).decode(), version)))
 
     async def over_budget(self, target: str) -> int:
-        return int(
-            (
-                await self._read(
-                    f"SELECT count(*) {_FROM_PENDING_OF_TARGET} AND detail = $2", target, OVER_BUDGET
-                )
-            )[0][0]
-        )
+        query = f"SELECT count(*) {_FROM_PENDING_OF_TARGET} AND detail = $2"
+        ((count,),) = await self._read(query, target, OVER_BUDGET)
+        return int(count)
 
     async def has_backlog(self, target: str, organizer: str, kind: str, now_ms: int) -> bool:
         query = (

@@ -144,9 +144,10 @@ async def _load_unpaid(fetch: _Fetch, state: EventState) -> None:
     """
     uncounted_tickets = state.counters.unpaid_tickets
     before_arrival = _MAX_ARRIVAL
-    while uncounted_tickets and (
-        page := await fetch(_NEWEST_ACTIVE_PAGE, state.event.id, before_arrival, SCAN_ROWS)
-    ):
+    while uncounted_tickets:
+        page = await fetch(_NEWEST_ACTIVE_PAGE, state.event.id, before_arrival, SCAN_ROWS)
+        if not page:
+            break
         uncounted_tickets -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
         before_arrival = page[-1][0]
 

@@ -107,9 +107,8 @@ class PostgresNotices(PostgresDeliveries):
         return rows[0][0] if rows else 0
 
     async def positions(self) -> dict[int, int]:
-        return {
-            row[0]: row[1] for row in await self._read("SELECT partition, seq FROM notification.positions")
-        }
+        rows = await self._read("SELECT partition, seq FROM notification.positions")
+        return {row["partition"]: row["seq"] for row in rows}
 
     async def record(
         self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
@@ -131,16 +130,17 @@ class PostgresNotices(PostgresDeliveries):
         lanes must skip these entries, which is slow. A slow listing is therefore reused for several claims.
         """
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
-        if now_ms in self._lanes_valid_during_ms and (
-            claimed := await self._claim(now_ms, limit, lease_ms, allowed)
-        ):
-            return claimed
+        if now_ms in self._lanes_valid_during_ms:
+            claimed = await self._claim(now_ms, limit, lease_ms, allowed)
+            if claimed:
+                return claimed
         holds = [(name, named_limit.hold) for name, named_limit in allowed.by_target.items()]
         details = LEASE_LOST, HELD_UNKNOWN, disabled_detail("")
         rows = await self._write(
             _DUE_LANES, (now_ms, *details, *columns(holds, count=2), allowed.default.hold)
         )
-        self._lanes = {lane.name: lane for lane in (Lane(*row[1:]) for row in rows)}
+        lanes = [Lane(*lane_columns) for _entries, *lane_columns in rows]
+        self._lanes = {lane.name: lane for lane in lanes}
         was_slow = rows and rows[0]["entries"] > NOTICE_LISTING_ENTRIES_MAX
         self._lanes_valid_during_ms = (
             range(now_ms, now_ms + NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
@@ -179,15 +179,17 @@ class PostgresNotices(PostgresDeliveries):
     async def finish(self, results: Sequence[Result]) -> int:
         rows = [
             (
-                *(
-                    result.notice,
-                    result.fence,
-                    result.status.value,
-                    result.next_ms,
-                    result.detail,
-                    result.at_ms,
-                ),
-                *(str(result.outcome), result.started_ms, result.code, result.excerpt, result.bounced),
+                result.notice,
+                result.fence,
+                result.status.value,
+                result.next_ms,
+                result.detail,
+                result.at_ms,
+                str(result.outcome),
+                result.started_ms,
+                result.code,
+                result.excerpt,
+                result.bounced,
             )
             for result in results
         ]

@@ -385,14 +385,12 @@ class PostgresQueries:
         self._check_open()
         async with self._postgres.snapshot() as link:
             cursor = await self._postgres.with_timeout(link, link.connection.cursor(query, *values))
-            while len(matches) < limit and (
-                page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS))
-            ):
-                matches += [
-                    registration
-                    for (data,) in page
-                    if selection.matches(registration := decode_registration(data))
-                ]
+            while len(matches) < limit:
+                page = await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS))
+                if not page:
+                    break
+                registrations = (decode_registration(snapshot) for (snapshot,) in page)
+                matches += [registration for registration in registrations if selection.matches(registration)]
         return matches[:limit]
 
     async def _read_snapshots(self, registrations: Sequence[str]) -> dict[str, bytes]:
@@ -433,8 +431,9 @@ class PostgresQueries:
 
     def _decode_event(self, row: Sequence[Any]) -> Event:
         """Decode an event. Events are read far more often than they change, so decoded ones are cached."""
-        cached = self._events.get(row[0])
-        if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
+        event_id, version, changed_ms = row[0], row[5], row[8]
+        cached = self._events.get(event_id)
+        if cached is not None and cached.version == version and cached.changed_ms == changed_ms:
             return cached
         event = event_of(row)
         self._events[event.id] = event

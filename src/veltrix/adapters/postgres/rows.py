@@ -81,16 +81,18 @@ def event_row(event: Event) -> tuple[Any, ...]:
 
 def event_of(row: Sequence[Any]) -> Event:
     """Decode an event from a row of `EVENT_COLUMNS`."""
+    event_id, _partition, organizer, _slug, status, version, hash_key, created_ms, changed_ms, *rest = row
+    _ends_ms, encoded_spec, _next_ticket_number, _code_uses, reminded_ms, *_ = rest
     return Event(
-        id=row[0],
-        organizer=row[2],
-        hash_key=row[6],
-        created_ms=row[7],
-        changed_ms=row[8],
-        status=EventStatus(row[4]),
-        version=row[5],
-        reminded_ms=row[13],
-        **decode_stored_spec(row[10]),
+        id=event_id,
+        organizer=organizer,
+        hash_key=hash_key,
+        created_ms=created_ms,
+        changed_ms=changed_ms,
+        status=EventStatus(status),
+        version=version,
+        reminded_ms=reminded_ms,
+        **decode_stored_spec(encoded_spec),
     )
 
 
@@ -105,7 +107,8 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
     hold_duration_ms = None if deadline_ms is None else deadline_ms - registration.changed_ms
     active_tickets = 0
     for ticket in registration.items:
-        active_tickets += ticket.active and ticket.addon is UNSET
+        if ticket.active and ticket.addon is UNSET:
+            active_tickets += 1
     return (
         registration.id,
         registration.event,

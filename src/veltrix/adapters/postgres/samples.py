@@ -50,11 +50,11 @@ class PostgresSamples:
         row = await self._postgres.read(lambda connection: connection.fetchrow(_BALANCE, event))
         if row is None:
             return None
-        pools = {pool: PoolNumbers(*numbers) for pool, numbers in json.loads(row[1] or "{}").items()}
-        pools_by_type = {
-            ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).ticket_types
-        }
-        return Balance(event, pools, json.loads(row[2] or "{}"), pools_by_type)
+        encoded_spec, pools_json, taken_by_type_json = row
+        pools = {pool: PoolNumbers(*numbers) for pool, numbers in json.loads(pools_json or "{}").items()}
+        ticket_types = decode_spec(encoded_spec).ticket_types
+        pools_by_type = {ticket_type.key: ticket_type.pools for ticket_type in ticket_types}
+        return Balance(event, pools, json.loads(taken_by_type_json or "{}"), pools_by_type)
 
     async def decisions(self, partition: int, most: int) -> Run | None:
         return await self._count_and_range(_DECISIONS, partition, most)

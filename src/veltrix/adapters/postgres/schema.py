@@ -54,11 +54,9 @@ async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
         changes = await pending_changes(connection, vault=vault)
         missing: set[str] = set()
         if not vault:
-            present = {
-                row[0]
-                for query in (_SELECT_CONSTRAINTS, _SELECT_INDEXES)
-                for row in await connection.fetch(query)
-            }
+            constraints = await connection.fetch(_SELECT_CONSTRAINTS)
+            indexes = await connection.fetch(_SELECT_INDEXES)
+            present = {name for (name,) in (*constraints, *indexes)}
             missing = {*REQUIRED_CONSTRAINTS, *REQUIRED_INDEXES} - present
             # A constraint that a pending migration will add does not count as missing.
             pending_sql = "".join(migration.text for migration in changes.migrations)

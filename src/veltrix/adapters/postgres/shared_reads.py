@@ -55,7 +55,8 @@ class SharedReads(Generic[K, V]):
             key_count = 0
             while callers and key_count < KEYS_MAX:
                 keys, result = callers.popleft()
-                key_count += 0 if keys in batch else len(keys)
+                if keys not in batch:
+                    key_count += len(keys)
                 batch.setdefault(keys, []).append(result)
             await asyncio.wait([self._start(self._answer(batch))], timeout=SLOW_QUERY_S)
         del self._lanes[lane]

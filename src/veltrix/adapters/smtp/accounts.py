@@ -51,7 +51,8 @@ class AccountServers:
             channel = self._channels[account] = self._create_channel(account, limits.SEND_TIMEOUT_S)
         self._channels.move_to_end(account)
         if len(self._channels) > _MAIL_ACCOUNTS_CONNECTED_MAX:
-            await self._channels.popitem(last=False)[1].close()
+            _, least_recently_used = self._channels.popitem(last=False)
+            await least_recently_used.close()
         return await channel.send(mail)
 
     async def check(self, account: MailAccount, mail: Mail | None = None) -> AccountFault | None:
@@ -87,7 +88,8 @@ class AccountServers:
 
     async def close(self) -> None:
         while self._channels:
-            await self._channels.popitem()[1].close()
+            _, channel = self._channels.popitem()
+            await channel.close()
 
     def _tls(self) -> ssl.SSLContext:
         self._tls_context = self._tls_context or ssl.create_default_context()

@@ -160,20 +160,21 @@ def _read_page(client: _Client, after: InboxPosition) -> InboxPage:
     if len(report_uids) > IMAP_REPORTS_PER_SESSION:
         page_uids = report_uids = report_uids[:IMAP_REPORTS_PER_SESSION]
     contents = _fetch(client, report_uids, f"[]<0.{limits.REPORT_MAX_BYTES}>")
-    return InboxPage(
-        list(contents.values()), after._replace(uid=max(page_uids, default=after.uid)), page_uids != new_uids
-    )
+    position = after._replace(uid=max(page_uids, default=after.uid))
+    return InboxPage(list(contents.values()), position, has_more=page_uids != new_uids)
 
 
 def _fetch(client: _Client, uids: list[int], section: str) -> dict[int, bytes]:
     """Fetch a section of each mail, by UID. Servers may put the UID before or after the section."""
-    data = (
-        client.run_uid_command("FETCH", ",".join(map(str, uids)), f"(UID BODY.PEEK{section})") if uids else []
-    )
-    return {
-        int(uid[1]): item[1]
-        for item, following in pairwise(data)
-        if isinstance(item, tuple)
-        and isinstance(following, bytes)
-        and (uid := _UID.search(item[0] + following))
-    }
+    if not uids:
+        return {}
+    data = client.run_uid_command("FETCH", ",".join(map(str, uids)), f"(UID BODY.PEEK{section})")
+    contents: dict[int, bytes] = {}
+    # For each mail, imaplib returns a tuple (text before the section, section), and then the text after it.
+    for item, text_after in pairwise(data):
+        if isinstance(item, tuple) and isinstance(text_after, bytes):
+            text_before, content = item
+            uid_match = _UID.search(text_before + text_after)
+            if uid_match:
+                contents[int(uid_match[1])] = content
+    return contents

@@ -39,8 +39,13 @@ class SqlMembers:
     async def save(self, member: Member) -> None:
         await self._tables.write(
             _SAVE,
-            *(member.id, member.organizer, member.role.value, member.created_ms, member.address),
-            *(member.sealed, " ".join(member.events)),
+            member.id,
+            member.organizer,
+            member.role.value,
+            member.created_ms,
+            member.address,
+            member.sealed,
+            " ".join(member.events),
         )
 
     async def member(self, member: str) -> Member | None:
@@ -88,7 +93,7 @@ class SqlMembers:
 
     async def add_session(self, session: Session) -> None:
         row = (session.token, session.member, session.created_ms, session.seen_ms, session.agent)
-        sponsors = "" if session.sponsors is None else " ".join(session.sponsors) or _NO_SPONSORS
+        sponsors = "" if session.sponsors is None else (" ".join(session.sponsors) or _NO_SPONSORS)
         await self._tables.write(_ADD_SESSION, *row, sponsors)
 
     async def session(self, token: str) -> Session | None:

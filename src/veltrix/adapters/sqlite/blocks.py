@@ -44,7 +44,10 @@ class Blocks:
         cached_blocks = self._blocks.setdefault(partition, [])
         first_id = (cached_blocks[0] + 1) << BLOCK_SHIFT if cached_blocks else row_id_of(partition, 0)
         new_blocks: list[int] = []
-        while (block := connection.execute(_LAST_BLOCK_IN_RANGE, (first_id, end)).fetchone()[0]) is not None:
+        while True:  # walk backwards, with one query for each block
+            (block,) = connection.execute(_LAST_BLOCK_IN_RANGE, (first_id, end)).fetchone()
+            if block is None:
+                break
             new_blocks.append(block)
             end = block << BLOCK_SHIFT
         cached_blocks[:0] = new_blocks

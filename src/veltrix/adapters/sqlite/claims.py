@@ -1,13 +1,13 @@
-"""Claims due notices (outgoing mails and webhooks) under a lease, and records the results of their attempts.
+"""The SQL behind sending notices (outgoing mails and webhooks). `SqliteNotices` calls it in a transaction.
 
-A target is a webhook endpoint or mail server, with a rate limiter (`paced_ms`) and a circuit breaker whose
-healthy state is 'closed'. Ordered notices form one queue per target and event. `place` is a notice's row
-number, and `fence` rises with each claim and result, so that stale results are ignored. A lane is a queue of
-notices that takes turns with the other lanes (see `ports/notification/lanes.py`).
+A dispatcher calls `claim` to lease the notices that are due, sends them, and reports the results to `finish`.
 
-Everything here runs inside a transaction of `SqliteNotices`. `deltas` collects the changes to the number of
-notices in each status. `defer` hands a write to the committing thread, and is used only for writes that
-nothing here reads back.
+- A target is a webhook endpoint or mail server. It has a rate limiter (`paced_ms`) and a circuit breaker,
+  whose healthy state is 'closed'.
+- A lane holds the notices of one priority, target and organizer. Lanes take turns, so that a bulk mailing
+  does not delay other mail (`ports/notification/lanes.py`).
+- Ordered notices form one queue per target and event, in which only the first notice has a due time.
+- `place` is a notice's row number. `fence` rises with each claim and result, so a stale result is ignored.
 
 PostgreSQL has the same rules in `notification_claims.sql`; `test_notice_equivalence.py` compares them.
 """
@@ -48,10 +48,13 @@ from veltrix.ports.notification.notices import (
 )
 
 StatusDeltas = Counter[str]
+"""Collects the changes to the number of notices in each status."""
 Defer = Callable[[Work], None]
+"""Hands a write to the committing thread. Only for writes that this module does not read back."""
 
 
 def _priority_case(priority: Priority) -> str:
+    """Return the SQL `WHEN` clause that maps the notice kinds of this priority to their lane prefix."""
     kinds = (kind.value for kind in NoticeKind if not kind.spec.stored_as and lane_priority(kind) is priority)
     return f"WHEN kind IN {tuple(sorted(kinds))} THEN '{priority} '"
 
@@ -228,9 +231,8 @@ def claim(
     for row in connection.execute(_SELECT_CLAIMED, (places,)):
         status, attempts, fence, attempts_before_reopening, *fields = row
         deltas[status] -= 1
-        claimed.append(
-            ClaimedNotice(notice_of(fields), attempts + 1 - (attempts_before_reopening or 0), fence + 1)
-        )
+        attempt_number = attempts + 1 - (attempts_before_reopening or 0)
+        claimed.append(ClaimedNotice(notice_of(fields), attempt_number, fence + 1))
     deltas["attempting"] += len(selected)
     defer(lambda connection: connection.execute(_CLAIM, (now_ms + lease_ms, now_ms, places)))
     for name, count in Counter(item.notice.target for item in claimed).items():
@@ -376,9 +378,8 @@ def finish(
             attempts.append((place, attempt_count, started_ms, at_ms, *outcome_columns))
         next_ms = NONE if result.next_ms is None else result.next_ms
         # A result without an outcome is not an attempt, so undo the claim's increment.
-        notice_rows.append(
-            (place, new_status, next_ms, result.detail, at_ms, attempt_count - (not result.outcome))
-        )
+        attempts_made = attempt_count if result.outcome else attempt_count - 1
+        notice_rows.append((place, new_status, next_ms, result.detail, at_ms, attempts_made))
         if ordered and new_status not in ("pending", "attempting", "unknown"):
             finished_ordered.append((place, at_ms))
         if result.bounced:
@@ -415,5 +416,8 @@ def advance_queues(connection: sqlite3.Connection, now_ms: int) -> None:
 def _advance_queue(connection: sqlite3.Connection, queue: tuple[str, str], now_ms: int) -> None:
     """Make the first notice of a (target, event) queue due, if it is pending and has no due time."""
     head = connection.execute(_QUEUE_HEAD, queue).fetchone()
-    if head is not None and head[1:] == ("pending", None):  # status and due_ms
-        connection.execute(_SET_DUE, (now_ms, head[0]))
+    if head is None:
+        return
+    place, status, due_ms = head
+    if status == "pending" and due_ms is None:
+        connection.execute(_SET_DUE, (now_ms, place))

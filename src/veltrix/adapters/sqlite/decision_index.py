@@ -38,13 +38,17 @@ _SELECT_RANGE: Final = (
 
 def first_unindexed_id(partition: int, next_offset: int) -> int:
     """Return the partition's lowest decision id that the index tables do not cover yet."""
-    return row_id_of(partition, next_offset & ~(INDEX_BATCH_SIZE - 1))
+    batch_start_offset = next_offset & ~(INDEX_BATCH_SIZE - 1)  # rounds down; the size is a power of two
+    return row_id_of(partition, batch_start_offset)
 
 
 def index_statements(partition: int, old_offset: int, new_offset: int) -> list[tuple[str, tuple[int, int]]]:
     """Return the statements and parameters that index the batches completed by `new_offset`, if any."""
-    values = first_unindexed_id(partition, old_offset), first_unindexed_id(partition, new_offset)
-    return [] if values[0] == values[1] else [(statement, values) for statement in INDEX_RANGE_STATEMENTS]
+    start_id = first_unindexed_id(partition, old_offset)
+    end_id = first_unindexed_id(partition, new_offset)
+    if start_id == end_id:
+        return []
+    return [(statement, (start_id, end_id)) for statement in INDEX_RANGE_STATEMENTS]
 
 
 @dataclass(slots=True)
@@ -68,14 +72,10 @@ class UnindexedDecisions:
     def ids_for_commands(self, connection: sqlite3.Connection, commands: Collection[str]) -> str:
         """Return the id of each command's first decision, as a JSON array for use in queries."""
         self._refresh(connection)
-        return str(
-            [
-                cache.commands[command]
-                for cache in self._partitions.values()
-                for command in commands
-                if command in cache.commands
-            ]
-        )
+        ids: list[int] = []
+        for cache in self._partitions.values():
+            ids += [cache.commands[command] for command in commands if command in cache.commands]
+        return str(ids)
 
     def ids_for_people(
         self, connection: sqlite3.Connection, people: Collection[str], *, holder: bool = False
@@ -85,20 +85,13 @@ class UnindexedDecisions:
         With `holder`, include only decisions that gave the person a registration.
         """
         self._refresh(connection)
-        matches = [
-            cache.people[person]
-            for cache in self._partitions.values()
-            for person in people
-            if person in cache.people
-        ]
-        return str(
-            [
-                decision_id
-                for entries in matches
-                for decision_id, is_holder in entries
-                if is_holder or not holder
-            ]
-        )
+        ids: list[int] = []
+        for cache in self._partitions.values():
+            for person in people:
+                for decision_id, is_holder in cache.people.get(person, ()):
+                    if is_holder or not holder:
+                        ids.append(decision_id)
+        return str(ids)
 
     def commands_and_holders(self, connection: sqlite3.Connection) -> Iterator[tuple[str, str]]:
         """Yield `(command, "")` for each command and `("", person)` for each registration given to a
@@ -106,13 +99,12 @@ class UnindexedDecisions:
         """
         self._refresh(connection)
         for cache in self._partitions.values():
-            yield from ((command, "") for command in cache.commands)
-            yield from (
-                ("", person)
-                for person, entries in cache.people.items()
-                for _, is_holder in entries
-                if is_holder
-            )
+            for command in cache.commands:
+                yield command, ""
+            for person, entries in cache.people.items():
+                for _, is_holder in entries:
+                    if is_holder:
+                        yield "", person
 
     def _refresh(self, connection: sqlite3.Connection) -> None:
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():

@@ -370,10 +370,11 @@ def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
         parts.append(("created_ms >= ?", notice_filter.since_ms))
     if notice_filter.until_ms is not None:
         parts.append(("created_ms < ?", notice_filter.until_ms))
-    literal_conditions = [
-        *([IS_HELD] if notice_filter.held else []),
-        *([_HAS_FAILED] if _only_failed(notice_filter) else []),
-    ]
+    literal_conditions = []
+    if notice_filter.held:
+        literal_conditions.append(IS_HELD)
+    if _only_failed(notice_filter):
+        literal_conditions.append(_HAS_FAILED)
     condition = " AND ".join([text for text, _ in parts] + literal_conditions) or "true"
     return condition, [value for _, value in parts]
 

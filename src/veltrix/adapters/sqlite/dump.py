@@ -78,7 +78,8 @@ def _convert_event(row: tuple[Any, ...]) -> tuple[Any, ...]:
 
 def _split_id(row: tuple[Any, ...]) -> tuple[Any, ...]:
     """Replace the row's composite id with its partition and its number."""
-    return (row[0] >> PARTITION_SHIFT, row[0] & NUMBER_MASK, *row[1:])
+    row_id, *other_columns = row
+    return (row_id >> PARTITION_SHIFT, row_id & NUMBER_MASK, *other_columns)
 
 
 def _convert_fact(row: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -86,21 +87,25 @@ def _convert_fact(row: tuple[Any, ...]) -> tuple[Any, ...]:
 
 
 def _uncompressed(row: tuple[Any, ...]) -> tuple[Any, ...]:
-    return (*row[:-1], decompress_json(row[-1]))
+    *columns, compressed_json = row
+    return (*columns, decompress_json(compressed_json))
 
 
 def _convert_notice(row: tuple[Any, ...]) -> tuple[Any, ...]:
     """Convert the column `ordered` to a boolean."""
-    return (*row[:-1], bool(row[-1]))
+    *columns, ordered = row
+    return (*columns, bool(ordered))
 
 
 def _convert_endpoint(row: tuple[Any, ...]) -> tuple[Any, ...]:
     """Convert the columns `ordered` and `enabled` to booleans."""
-    return (*row[:4], bool(row[4]), *row[5:7], bool(row[7]), *row[8:])
+    endpoint_id, organizer, url, kinds, ordered, on_unknown, description, enabled, *rest = row
+    return (endpoint_id, organizer, url, kinds, bool(ordered), on_unknown, description, bool(enabled), *rest)
 
 
 def _convert_key(row: tuple[Any, ...]) -> tuple[Any, ...]:
-    return (row[0].removeprefix(KEY), row[1])
+    key_id, key = row
+    return (key_id.removeprefix(KEY), key)
 
 
 _TABLES: Final[dict[str, _Table]] = {
@@ -267,11 +272,9 @@ class Dump:
         SQLite.
         """
         organizer, kind, part_id, _, _, file_id, *_, content = row
-        return (
-            (*row[:-1], self._read_parts(organizer, file_id).get(part_id, content))
-            if kind == FILE_PART
-            else row
-        )
+        if kind != FILE_PART:
+            return row
+        return (*row[:-1], self._read_parts(organizer, file_id).get(part_id, content))
 
     def _query_pages(self, file: str, query: str) -> Iterator[Rows]:
         database = self._databases.get(file)

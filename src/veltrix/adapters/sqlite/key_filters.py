@@ -33,7 +33,7 @@ _PAUSE_S: Final = 0.002
 Loading a page takes about 0.5 ms.
 """
 _PATTERNS: Final = [
-    1 << a | 1 << 8 + b | 1 << 16 + c | 1 << 24 + d for a, b, c, d in product(range(8), repeat=4)
+    int.from_bytes(bytes(1 << bit for bit in bits), "little") for bits in product(range(8), repeat=4)
 ]
 """All 4,096 words of 32 bits that have one bit set in each byte."""
 _KINDS_THAT_ASSIGN_HOLDER: Final = frozenset({"register", "transfer"})
@@ -54,9 +54,9 @@ class KeyFilter:
 
     def __contains__(self, key: str) -> bool:
         key_hash = hash(key)
-        pattern = _PATTERNS[key_hash >> 48 & 4_095]
+        pattern = _PATTERNS[(key_hash >> 48) & 0xFFF]
         for words, mask in self._segments:  # noqa: SIM110 - `any` takes twice as long
-            if words[key_hash & mask] & pattern == pattern:
+            if (words[key_hash & mask] & pattern) == pattern:
                 return True
         return False
 
@@ -69,7 +69,7 @@ class KeyFilter:
         self._free_capacity -= 1
         key_hash = hash(key)
         words, mask = self._segments[-1]
-        words[key_hash & mask] |= _PATTERNS[key_hash >> 48 & 4_095]
+        words[key_hash & mask] |= _PATTERNS[(key_hash >> 48) & 0xFFF]
         return False
 
     def _grow(self, extra_keys: int) -> None:
@@ -111,12 +111,10 @@ class LedgerKeyFilters:
         """
         possible_duplicates: list[str] = []
         for decision in decisions:
-            if (
-                decision.original is None  # not already recognized as a duplicate
-                and decision.command
-                and (self._commands.add(decision.command) or not self._loaded)
-            ):
-                possible_duplicates.append(decision.command)
+            if decision.original is None and decision.command:  # not already recognized as a duplicate
+                may_be_known = self._commands.add(decision.command)
+                if may_be_known or not self._loaded:
+                    possible_duplicates.append(decision.command)
             if (
                 decision.person is not None
                 and decision.kind in _KINDS_THAT_ASSIGN_HOLDER

@@ -224,8 +224,12 @@ class SqliteLedger(SqliteQueries):
             if row is None:
                 query = "SELECT next_offset, topic_id FROM partitions WHERE partition = ?"
                 current = connection.execute(query, (partition,)).fetchone()
-                if current is not None and current[0] > start_offset and current[1] != log.topic_id:
-                    raise Rejected(f"partition {partition} is at offset {current[0]}, past {start_offset}")
+                if current is not None:
+                    next_offset, topic_id = current
+                    if next_offset > start_offset and topic_id != log.topic_id:
+                        raise Rejected(
+                            f"partition {partition} is at offset {next_offset}, past {start_offset}"
+                        )
                 row = _insert_partition(connection, values, _INSERT_PARTITION_AT_OFFSET)
         await self._reload_key_filters()
         return head_of(row)
@@ -304,7 +308,10 @@ class SqliteLedger(SqliteQueries):
         values = (partition, before_ms, self._steady_ms(), limit, reminders, outlasting)
         with self._snapshots.read() as connection:
             rows = connection.execute(_DUE, values).fetchall()
-        return [DueItem(row[0], row[1], row[2], row[3], row[4], bool(row[5])) for row in rows]
+        return [
+            DueItem(organizer, event, registration, hold_number, due_ms, bool(is_reminder))
+            for organizer, event, registration, hold_number, due_ms, is_reminder in rows
+        ]
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
         """Find earlier active registrations of the same contacts, skipping people who have only one."""

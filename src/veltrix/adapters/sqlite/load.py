@@ -144,11 +144,11 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
     """
     uncounted = state.counters.unpaid_tickets
     before_arrival = _MAX_ARRIVAL
-    while uncounted and (
-        page := connection.execute(
-            _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, _LOAD_PAGE_ROWS)
-        ).fetchall()
-    ):
+    while uncounted:
+        parameters = (state.event.id, before_arrival, _LOAD_PAGE_ROWS)
+        page = connection.execute(_ACTIVE_NEWEST_FIRST, parameters).fetchall()
+        if not page:
+            break
         uncounted -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
         before_arrival = page[-1][0]
         await asyncio.sleep(0)

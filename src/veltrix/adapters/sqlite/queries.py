@@ -438,24 +438,26 @@ class SqliteQueries:
             return None if row is None else self._view(connection, row)
 
     def _view(self, connection: sqlite3.Connection, row: tuple[Any, ...]) -> EventView:
-        """Build an event's view from a row of `EVENT_COLUMNS` (0: id, 1: partition, 12: code uses)."""
-        (next_offset,) = connection.execute(_NEXT_OFFSET, (row[1],)).fetchone()
-        if (cached := self._views.get(row[0])) and cached.next_offset == next_offset:
+        """Build an event's view from a row of `EVENT_COLUMNS`."""
+        event_id, partition, encoded_code_uses = row[0], row[1], row[12]
+        (next_offset,) = connection.execute(_NEXT_OFFSET, (partition,)).fetchone()
+        cached = self._views.get(event_id)
+        if cached and cached.next_offset == next_offset:
             return cached
         event = self._decode_event(row)
         pools, slots_taken = pool_views(event, connection.execute(_POOLS, (event.id,)))
         (waiting,) = connection.execute(_COUNT_WAITLISTED, (event.id,)).fetchone()
         addons = dict(connection.execute(_WAITING_ADDONS, (event.id,)).fetchall())
-        view = EventView(
-            event, pools, waiting, row[1], next_offset, decode_code_uses(row[12]), addons, slots_taken
-        )
+        code_uses = decode_code_uses(encoded_code_uses)
+        view = EventView(event, pools, waiting, partition, next_offset, code_uses, addons, slots_taken)
         self._views[event.id] = view
         return view
 
     def _decode_event(self, row: tuple[Any, ...]) -> Event:
         """Decode an event. Events are read far more often than they change, so decoded ones are cached."""
-        cached = self._events.get(row[0])
-        if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
+        event_id, version, changed_ms = row[0], row[5], row[8]
+        cached = self._events.get(event_id)
+        if cached is not None and cached.version == version and cached.changed_ms == changed_ms:
             return cached
         event = event_of(row)
         self._events[event.id] = event
@@ -471,9 +473,8 @@ class SqliteQueries:
                 rows = connection.execute(
                     _REGISTRATIONS_OF_GUEST, (wanted.event, wanted.guest, after)
                 ).fetchall()
-        return [
-            registration for (snapshot,) in rows if wanted.matches(registration := registration_of(snapshot))
-        ]
+        registrations = (registration_of(snapshot) for (snapshot,) in rows)
+        return [registration for registration in registrations if wanted.matches(registration)]
 
 
 def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, int, int]]:

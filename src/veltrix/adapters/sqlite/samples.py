@@ -124,6 +124,7 @@ def _latest_run(
     ).fetchone()
     if row is None:
         return None
-    bounds = (row_id_of(partition, max(0, row[0] - limit)), row_id_of(partition + 1, 0))
+    (next_number,) = row
+    bounds = (row_id_of(partition, max(0, next_number - limit)), row_id_of(partition + 1, 0))
     count, first, last = connection.execute(_RUN.format(number=number_column, table=table), bounds).fetchone()
-    return Run(count, first, last, row[0])
+    return Run(count, first, last, next_number)

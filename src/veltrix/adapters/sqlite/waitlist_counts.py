@@ -1,8 +1,10 @@
-"""Counts the registrations ahead on a waitlist, without scanning the waitlist for each request.
+"""Counts how many registrations are ahead on a waitlist, without scanning the waitlist for each request.
 
-Every hundredth arrival number is cached until the partition's next batch, and a count starts at the nearest
-one. Unlike the positions in `foundation/commands/waitlist_positions.py`, a count never lags behind the
-ledger.
+A waitlist is sorted by arrival number. The arrival number of every hundredth registration is cached as a
+"sample", until the event's log partition commits its next batch. For the registration with 250 others ahead,
+the second sample accounts for 200, and SQLite counts only the remaining 50.
+
+Unlike the positions in `foundation/commands/waitlist_positions.py`, a count is never out of date.
 """
 
 from __future__ import annotations
@@ -31,9 +33,10 @@ class WaitlistCounts:
     def ahead(self, connection: sqlite3.Connection, event: str, arrival: int) -> int:
         """Count the waitlisted registrations before `arrival`. The connection must be in a transaction."""
         samples = self._samples(connection, event)
-        while samples[-1] < arrival and (
-            row := connection.execute(_NEXT_SAMPLE, (event, samples[-1], arrival)).fetchone()
-        ):
+        while samples[-1] < arrival:
+            row = connection.execute(_NEXT_SAMPLE, (event, samples[-1], arrival)).fetchone()
+            if row is None:
+                break
             samples.append(row[0])
         strides = bisect_left(samples, arrival) - 1
         remainder: int = connection.execute(_COUNT, (event, samples[strides], arrival)).fetchone()[0]
@@ -43,6 +46,10 @@ class WaitlistCounts:
         """Return the cached arrival numbers, which begin with -1 for the start of the waitlist."""
         version = connection.execute(_NEXT_OFFSET, (event,)).fetchone()
         cached = self._by_event.get(event)
-        if cached is None or cached[0] != version:
-            cached = self._by_event[event] = version, [-1]
-        return cached[1]
+        if cached is not None:
+            cached_version, samples = cached
+            if cached_version == version:
+                return samples
+        samples = [-1]
+        self._by_event[event] = version, samples
+        return samples

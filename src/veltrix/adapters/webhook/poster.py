@@ -70,12 +70,15 @@ class WebhookPoster:
         except NoResponse as error:
             return Attempt(SendOutcome.UNKNOWN, str(error), latency_s=self._clock_s() - began_s)
         outcome = classify_status(response.status)
+        detail = ""
+        wait_s = None
+        if outcome is not SendOutcome.ACCEPTED:
+            detail = f"answered {response.status}"
+            wait_s = retry_after_s(response.retry_after, time.time())
         return Attempt(
             outcome,
-            "" if outcome is SendOutcome.ACCEPTED else f"answered {response.status}",
-            retry_after_s=None
-            if outcome is SendOutcome.ACCEPTED
-            else retry_after_s(response.retry_after, time.time()),
+            detail,
+            retry_after_s=wait_s,
             code=response.status,
             excerpt=excerpt(response.body),
             latency_s=self._clock_s() - began_s,

@@ -59,20 +59,18 @@ class FactEncoder:
     def encode_published(self, batch: FactBatch, addresses: Sequence[str]) -> list[bytes]:
         """Encode a batch, returning one message per address."""
         partition = batch.partition
-        facts = [
-            (fact.seq, *(self._sent.pop((partition, fact.seq), None) or (msgspec.Raw(_encode(fact)), "")))
-            for fact in batch.facts
-        ]
-        return [
-            _encode(
-                {
-                    "partition": partition,
-                    "facts": [seq if recipient == address else encoded for seq, encoded, recipient in facts],
-                    "next_offset": batch.next_offset,
-                }
+        facts = []
+        for fact in batch.facts:
+            sent = self._sent.pop((partition, fact.seq), None)
+            encoded, recipient = sent or (msgspec.Raw(_encode(fact)), "")
+            facts.append((fact.seq, encoded, recipient))
+        messages = []
+        for address in addresses:
+            items = [seq if recipient == address else encoded for seq, encoded, recipient in facts]
+            messages.append(
+                _encode({"partition": partition, "facts": items, "next_offset": batch.next_offset})
             )
-            for address in addresses
-        ]
+        return messages
 
 
 class FactDecoder:

@@ -1,4 +1,10 @@
-"""Pure functions that decide when the leader key may be released early, and which promotions must wait."""
+"""Pure functions that decide when PostgreSQL may fail over early, and which promotions must wait.
+
+Patroni's primary holds the leader key in etcd. If both standbys lose contact with it, `watcher.py` deletes
+("releases") that key instead of waiting for it to expire. The old primary is then "deposed". The winner of
+the election must pass the fence (`fence.py`), which holds back a promotion that might lose commits. A
+timeline is PostgreSQL's counter of promotions. `state[KEY]` is an entry in etcd, with its revisions.
+"""
 
 from __future__ import annotations
 
@@ -73,9 +79,11 @@ def may_readmit(state: ClusterState, release: Release) -> bool:
     followed the successor.
     """
     timelines = {name: member.timeline for name, member in state.members.items() if name != state.permitted}
-    return timelines.pop(release.primary, 0) > release.timeline or (
-        not (release.is_open or state.leader) and release.timeline in timelines.values()
-    )
+    old_primary_timeline = timelines.pop(release.primary, 0)
+    if old_primary_timeline > release.timeline:
+        return True
+    has_successor_vanished = not release.is_open and not state.leader
+    return has_successor_vanished and release.timeline in timelines.values()
 
 
 def is_early_election(state: ClusterState) -> bool:

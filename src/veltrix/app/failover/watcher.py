@@ -1,4 +1,13 @@
-"""The watcher, which releases the leader key of a silent primary, and later ends the release's effects."""
+"""The watcher that runs beside each PostgreSQL node, and starts a failover early if the primary is silent.
+
+Patroni elects a new primary only when the old one's leader key in etcd has expired. To be faster, each
+standby's watcher checks the primary with a heartbeat, and publishes a vote once the primary is lost. If both
+standbys vote, a watcher deletes ("releases") the leader key, and records that as a `Release`. The watchers
+later undo the release's effects step by step (`_follow_up`). `decisions.py` has the conditions for each step.
+
+A node's fence is the check that holds back a promotion which might lose commits (`fence.py`). The watcher
+regularly confirms in etcd that its own node's fence works.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +71,8 @@ class Watcher:
             await asyncio.sleep(limits.FENCE_CHECK_INTERVAL_S)
 
     async def _watch(self) -> None:
-        due_s, failures = 0.0, _log.backoff("watching_interrupted", 0, 0)
+        due_s = 0.0
+        failures = _log.backoff("watching_interrupted", 0, 0)
         while True:
             if self._now_s() >= due_s or (self._heartbeat and self._heartbeat.is_lost):
                 due_s = self._now_s() + limits.WATCHER_READ_INTERVAL_S
@@ -100,7 +110,8 @@ class Watcher:
 
     async def _vote(self, state: ClusterState, heartbeat: Heartbeat) -> None:
         """Publish whether the primary is lost, and release the leader key if the other standby agrees."""
-        own_entry, timeline = state[self._key], heartbeat.timeline
+        own_entry = state[self._key]
+        timeline = heartbeat.timeline
         is_lost = (
             heartbeat.is_lost
             and decisions.is_armed(state)

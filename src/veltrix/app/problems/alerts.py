@@ -106,7 +106,8 @@ class OperatorAlerts:
             with suppress(PortError, OSError):
                 await self.store.save(self._announced)
                 self._stored = dict(self._announced)
-        if any(up_to_date) or not up_to_date:
+        all_destinations_failed = up_to_date and not any(up_to_date)
+        if not all_destinations_failed:
             await self.heartbeat()
 
     def _update_open_problems(self) -> None:
@@ -115,7 +116,8 @@ class OperatorAlerts:
         self._open = {key: problem for key, problem in self._open.items() if self._times_seen(key)}
         self._open |= {key: current[key] for key in current if self._times_seen(key) == limits.ALERT_ROUNDS}
         # A disk that cannot be written has stopped the sales, and does not recover by itself.
-        if urgent := {key: problem for key, problem in current.items() if is_unwritable_disk(problem)}:
+        urgent = {key: problem for key, problem in current.items() if is_unwritable_disk(problem)}
+        if urgent:
             others = {
                 key: problem for key, problem in self._open.items() if problem.check != ProblemKind.DISK
             }
@@ -144,12 +146,9 @@ class OperatorAlerts:
         new_problems = [problem for key, problem in self._open.items() if key not in announced_keys]
         ended = list(filter(self._has_ended, announced))
         # A disk that was nearly full and is full now has not recovered.
-        successors = {
-            _group(problem)
-            for problems in self._rounds
-            for key, problem in problems.items()
-            if key not in announced_keys
-        }
+        successors: set[str] = set()
+        for problems in self._rounds:
+            successors.update(_group(problems[key]) for key in problems if key not in announced_keys)
         resolved = [problem for problem in ended if _group(problem) not in successors]
         if not new_problems and not resolved:
             return True

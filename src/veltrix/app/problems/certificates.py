@@ -71,14 +71,16 @@ def public_address(config: Config) -> str:
 
 
 def engine_expiries(config: Config) -> Iterator[tuple[str, Expiry]]:
-    """Yield the address and the expiry of each of the engines' servers that answers with TLS."""
+    """Yield the address and the expiry of each Kafka, PostgreSQL and etcd server that answers with TLS."""
     kafka, postgres, etcd = config.kafka, config.postgres, config.etcd
     for engine, has_tls, addresses, greeting in (
         (kafka, "tls" in kafka.security, kafka.bootstrap_servers, b""),
         (postgres, postgres.tls != "disable", postgres.hosts + postgres.vault_hosts, _POSTGRES_SSL_REQUEST),
         (etcd, etcd.ca_file or etcd.certificate_file, etcd.endpoints, b""),
     ):
-        for address in dict.fromkeys(addresses) if has_tls else ():
+        if not has_tls:
+            continue
+        for address in dict.fromkeys(addresses):
             with suppress(OSError, ValueError):
                 yield address, served_expiry(address, greeting, engine.certificate_file, engine.key_file)
 
@@ -100,7 +102,8 @@ def served_expiry(
     url = urlsplit(f"//{address}")
     port = url.port or 443
     expiries = []
-    for *_, (ip, *_) in socket.getaddrinfo(url.hostname, port, type=socket.SOCK_STREAM):
+    for *_, socket_address in socket.getaddrinfo(url.hostname, port, type=socket.SOCK_STREAM):
+        ip = socket_address[0]
         with suppress(OSError), socket.create_connection((str(ip), port), limits.PROBE_TIMEOUT_S) as plain:
             if greeting:
                 plain.sendall(greeting)

@@ -1,4 +1,8 @@
-"""Checks that early failover and its fence work."""
+"""Reports problems with early failover to the operator.
+
+Early failover (`app/failover`) promotes a PostgreSQL standby before the lost primary's leader key in etcd has
+expired. Each host has a fence: a check that holds back a promotion which might lose commits.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,10 @@ from veltrix.observability.problems import ProblemKind
 
 def diagnose_suspension(state: ClusterState) -> Diagnosis | None:
     """Return why early failover is suspended, or None if it is ready or not configured."""
-    if not (state.has_early_failover and (obstacle := find_obstacle(state))):
+    if not state.has_early_failover:
+        return None
+    obstacle = find_obstacle(state)
+    if not obstacle:
         return None
     return Diagnosis(
         ProblemKind.FAILOVER,
@@ -36,14 +43,19 @@ class FailoverCheck:
         self._suspended_s: float | None = None
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
-        state, now_s = await read_state(self._etcd), asyncio.get_running_loop().time()
-        if (suspension := diagnose_suspension(state)) is None:
+        state = await read_state(self._etcd)
+        now_s = asyncio.get_running_loop().time()
+        suspension = diagnose_suspension(state)
+        if suspension is None:
             self._suspended_s = None
         elif self._suspended_s is None:
             self._suspended_s = now_s
         elif now_s - self._suspended_s >= limits.EARLY_FAILOVER_SUSPENDED_MAX_S:
             yield suspension
-        if held_back := state[HELD_BACK].value.decode() or (not state.leader and state.deposed):
+        held_back = state[HELD_BACK].value.decode()
+        if not held_back and not state.leader:
+            held_back = state.deposed
+        if held_back:
             yield Diagnosis(
                 ProblemKind.FAILOVER,
                 f"the promotion of {held_back} was held back, because it might lose commits",

@@ -52,12 +52,12 @@ class RedundancyCheck:
             "PostgreSQL": self._postgres_faults,
             "etcd": self._etcd_faults,
         }
-        self._parts = {name: engines[name] for name in engines if name not in self.unchecked}
+        self._fault_finders = {name: engines[name] for name in engines if name not in self.unchecked}
         if not self.unchecked:
-            self._parts["a service"] = self._service_faults
+            self._fault_finders["a service"] = self._service_faults
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
-        for name, find_faults in self._parts.items():
+        for name, find_faults in self._fault_finders.items():
             try:
                 faults = [fault async for fault in find_faults()]
             except PortError as error:
@@ -70,11 +70,13 @@ class RedundancyCheck:
         admin = Admin.shared(self._kafka)
         _, brokers = await admin.cluster()
         # Without a majority, Kafka cannot update its lists of brokers and of copies in sync.
-        if silent := len(brokers) - await admin.count_responding(brokers):
-            yield f"{silent} of {len(brokers)} brokers do not answer"
+        silent_count = len(brokers) - await admin.count_responding(brokers)
+        if silent_count:
+            yield f"{silent_count} of {len(brokers)} brokers do not answer"
         copies = self._config.kafka.replication
         if 0 < len(brokers) < copies:
-            yield f"brokers run only at {', '.join(f'{broker.host}:{broker.port}' for broker in brokers)}"
+            addresses = ", ".join(f"{broker.host}:{broker.port}" for broker in brokers)
+            yield f"brokers run only at {addresses}"
         for name in (self._kafka.commands, self._kafka.facts):
             topic = await admin.describe_topic(name)
             if topic.in_sync < copies:
@@ -88,8 +90,11 @@ class RedundancyCheck:
         for settings in databases:
             servers = await inspect_servers(settings, limits.PROBE_TIMEOUT_S, query_replication)
             newest_position = max(server.wal_position for server in servers)
-            if (primaries := sum(server.primary for server in servers)) != 1:
-                yield f"{primaries} servers are the primary" if primaries else "there is no primary"
+            primaries = sum(server.primary for server in servers)
+            if primaries == 0:
+                yield "there is no primary"
+            elif primaries > 1:
+                yield f"{primaries} servers are the primary"
             for server in servers:
                 if server.error:
                     yield f"{server.address} does not answer ({server.error})"

@@ -91,7 +91,8 @@ def no_data(directory: Path, name: str) -> Failure:
     except Mismatch as error:
         return Failure(str(error), "", ExitCode.USAGE)
     if data.log.is_file() or (directory / "ledger.db").is_file():
-        restore_command = data.command("restore", *([] if data.log.is_file() else ["--new-log"]))
+        options = [] if data.log.is_file() else ["--new-log"]
+        restore_command = data.command("restore", *options)
         return Failure(
             f"{name} is missing in {directory}",
             f"put it back from a backup; if it is lost, run: {restore_command}",

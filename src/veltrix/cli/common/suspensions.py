@@ -1,4 +1,7 @@
-"""Reads which access a restore has suspended, for the lists of keys, members and endpoints."""
+"""Tells the CLI's lists of API keys, members and webhook endpoints which of them are suspended.
+
+Restoring a backup can bring back access that was revoked later, so the restore may suspend such access.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,10 @@ def suspended_ids(config: Config) -> set[str]:
     async def read() -> set[str]:
         async with documents(config) as store:
             suspensions = Suspensions(store)
-            return {each for name in await suspensions.organizers() for each in await suspensions.ids(name)}
+            ids: set[str] = set()
+            for organizer in await suspensions.organizers():
+                ids.update(await suspensions.ids(organizer))
+            return ids
 
     has_store = config.clustered or (config.data.directory / "documents.db").exists()
     return asyncio.run(read()) if has_store else set()

@@ -126,7 +126,8 @@ def replay(
         skipped = len(result.timeline) - lines
         if skipped > 0:
             out.print(f"… {skipped:,} earlier lines (--lines; all of them with --json)")
-        for line in result.timeline[-lines:] if lines else ():
+        last_lines = result.timeline[-lines:] if lines else []
+        for line in last_lines:
             print_line(line)
         _print_violations(result)
         out.print(

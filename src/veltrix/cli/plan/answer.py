@@ -199,7 +199,11 @@ async def _find_event(queries: Queries, name: str) -> EventView:
         match = _EVENT_PATTERN.fullmatch(urlsplit(name).path)
     view = None
     if match:
-        view = await (queries.event_by_slug(match[1], match[2]) if match[2] else queries.event(match[1]))
+        id_or_organizer, slug = match.groups()
+        if slug:
+            view = await queries.event_by_slug(id_or_organizer, slug)
+        else:
+            view = await queries.event(id_or_organizer)
     if view is None:
         raise Failure(f"there is no event {name}", "`veltrix event list` shows the ids", ExitCode.USAGE)
     return view
@@ -250,11 +254,9 @@ async def _measure(config: Config) -> Costs | None:
         "Measuring this machine, for half a minute, or longer if it is busy …", style="dim"
     )
     async with AsyncExitStack() as stack:
-        log = (
-            (await stack.enter_async_context(opened_trace_stores(config)))[0]
-            if store_exists(config, "log.db")
-            else None
-        )
+        log = None
+        if store_exists(config, "log.db"):
+            log, _, _, _ = await stack.enter_async_context(opened_trace_stores(config))
         # Watch the live platform's activity, so that measuring does not compete with a sales rush.
         activity = guard.activity_of(log, None if config.clustered else owner_pid(config.data.directory))
         try:

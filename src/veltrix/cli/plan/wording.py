@@ -113,14 +113,27 @@ def _format_durations(*times_s: float) -> list[str]:
     """Format durations with coarse rounding, all in the unit that suits the shortest."""
     shortest_s = min(times_s)
     # Switch units at two minutes (after rounding) and at two hours. Values below 10 get one decimal.
-    unit, unit_s = ("s", 1) if shortest_s < 119.5 else ("min", 60) if shortest_s < 7_200 else ("h", 3_600)
-    return [f"{time_s / unit_s:,.{1 if time_s / unit_s < 9.95 else 0}f} {unit}" for time_s in times_s]
+    if shortest_s < 119.5:
+        unit, unit_s = "s", 1
+    elif shortest_s < 7_200:
+        unit, unit_s = "min", 60
+    else:
+        unit, unit_s = "h", 3_600
+    texts = []
+    for time_s in times_s:
+        value = time_s / unit_s
+        decimals = 1 if value < 9.95 else 0
+        texts.append(f"{value:,.{decimals}f} {unit}")
+    return texts
 
 
 def _format_estimate(time_s: Range) -> tuple[str, str]:
     """Return the likely time and its range."""
     low, likely, high = _format_durations(time_s.low, time_s.likely, time_s.high)
-    return likely, f"{low.split()[0]} to {high}" if low != high else high
+    if low == high:
+        return likely, high
+    low_number, _unit = low.split()
+    return likely, f"{low_number} to {high}"
 
 
 def _describe_verdict(result: PlanResult) -> str:
@@ -129,7 +142,8 @@ def _describe_verdict(result: PlanResult) -> str:
     if trouble is None:
         likely, range_text = _format_estimate(prediction.total_wait_s)
         wait = f"the longest wait, for {_WAIT_NAMES[prediction.waits_for]}, is about {likely}"
-        wait += "" if range_text == likely else f" ({range_text})"
+        if range_text != likely:
+            wait += f" ({range_text})"
         if prediction.total_wait_s.high < 1:
             wait = "nobody waits as long as a second"
         if prediction.turned_away:
@@ -162,7 +176,8 @@ def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, s
     if _format_estimate(prediction.longest_wait_s) != _format_estimate(prediction.all_answered_s):
         yield duration_row("longest wait for an answer", prediction.longest_wait_s)
     limit = _LIMIT_NAMES.get(prediction.trouble.kind) if prediction.trouble else None
-    limit = limit or (None if prediction.holds else _SLOW_WAIT_CAUSES.get(prediction.waits_for))
+    if not limit and not prediction.holds:
+        limit = _SLOW_WAIT_CAUSES.get(prediction.waits_for)
     slowest = _RESOURCE_NAMES[prediction.bottleneck] if prediction.bottleneck else "nothing"
     yield "first to give way", limit or slowest, ""
     memory = prediction.memory_bytes
@@ -215,11 +230,9 @@ def _describe_change(change: Change, prediction: Prediction) -> str:
     after, before = _after_and_before(change.after_s, before_s)
     if after != before:
         text += f": {metric} {after} instead of {before}"
-    return (
-        f"{text}."
-        if prediction.verdict is Verdict.HOLDS
-        else f"{text}. {_VERDICT_AFTER_CHANGE[change.verdict]}"
-    )
+    if prediction.verdict is Verdict.HOLDS:
+        return f"{text}."
+    return f"{text}. {_VERDICT_AFTER_CHANGE[change.verdict]}"
 
 
 def _describe_draw(result: PlanResult) -> str:

@@ -220,23 +220,27 @@ def _service_row(before: Scrape | None, scrape: Scrape) -> dict[str, Any]:
     cpu = (
         _delta(before, scrape, "process_cpu_seconds_total") / elapsed_s if before and elapsed_s > 0 else None
     )
+    if scrape.error:
+        state = "gone"
+    elif readiness_checks and OPTIONAL_CHECKS.issuperset(failed_checks):
+        state = "ready"
+    else:
+        state = "not ready"
     return {
         "name": scrape.name,
         "url": scrape.url,
-        "state": "gone"
-        if scrape.error
-        else "ready"
-        if readiness_checks and OPTIONAL_CHECKS.issuperset(failed_checks)
-        else "not ready",
+        "state": state,
         "why": scrape.error or ", ".join([*failed_checks, *unreachable]),
         "version": scrape.label("veltrix_build_info", "version"),
         "cpu": None if cpu is None else round(cpu, 3),
         "memory_bytes": scrape.sum("process_resident_memory_bytes") or None,
-        "partitions": scrape.sum("veltrix_terms_held") if "veltrix_terms_held" in scrape.samples else None,
-        "lease_s": scrape.sum("veltrix_lease_margin_seconds")
-        if "veltrix_lease_margin_seconds" in scrape.samples
-        else None,
+        "partitions": _sum_if_reported(scrape, "veltrix_terms_held"),
+        "lease_s": _sum_if_reported(scrape, "veltrix_lease_margin_seconds"),
     }
+
+
+def _sum_if_reported(scrape: Scrape, metric: str) -> float | None:
+    return scrape.sum(metric) if metric in scrape.samples else None
 
 
 def _partitions(pairs: Sequence[tuple[Scrape | None, Scrape]]) -> list[dict[str, Any]]:
@@ -254,26 +258,20 @@ def _partitions(pairs: Sequence[tuple[Scrape | None, Scrape]]) -> list[dict[str,
         unpublished = scrape.sum_by("veltrix_facts_unpublished", "partition")
         for partition, undecided in scrape.sum_by("veltrix_undecided_commands", "partition").items():
             row = rows.setdefault(partition, _empty_partition_row(partition))
-            previous_offset = (
-                before.sum_by("veltrix_next_offset", "partition").get(partition)
-                if before is not None
-                else None
-            )
-            processed_count = (
-                None
-                if previous_offset is None or before is None
-                else offsets.get(partition, previous_offset) - previous_offset
-            )
-            elapsed_s = scrape.at_s - before.at_s if before is not None else 0.0
+            per_second = None
+            if before is not None:
+                previous_offset = before.sum_by("veltrix_next_offset", "partition").get(partition)
+                elapsed_s = scrape.at_s - before.at_s
+                if previous_offset is not None and elapsed_s > 0:
+                    processed_count = offsets.get(partition, previous_offset) - previous_offset
+                    per_second = round(processed_count / elapsed_s, 2)
             row |= {
                 "owner": scrape.name,
                 "undecided": undecided,
                 "oldest_s": oldest.get(partition, 0.0),
                 "unpublished": unpublished.get(partition, 0.0),
                 "next_offset": offsets.get(partition),
-                "per_second": round(processed_count / elapsed_s, 2)
-                if processed_count is not None and elapsed_s > 0
-                else None,
+                "per_second": per_second,
             }
     return sorted(rows.values(), key=lambda row: int(row["partition"]))
 

@@ -135,17 +135,21 @@ def totals_of(row: Charge | Entry) -> Totals:
     """Return what one row adds to the totals."""
     if isinstance(row, Charge):
         return Totals(due_minor=row.amount_minor if row.pot in _CHARGED_POTS else 0)
-    # The net flow into each group of pots: positive if money enters the group, negative if it leaves.
-    paid_minor, refundable_minor = (
-        row.amount_minor * ((row.to_pot in pots) - (row.from_pot in pots))
-        for pots in (_CHARGED_POTS, _REFUNDABLE_POTS)
-    )
+    paid_minor = _net_flow_minor(row, _CHARGED_POTS)
+    refundable_minor = _net_flow_minor(row, _REFUNDABLE_POTS)
     cash_minor = CASH_SIGNS.get(row.kind, 0) * row.amount_minor
     if row.kind in CHARGEBACK_KINDS:
         return Totals(withdrawn_minor=-cash_minor)
     if row.kind in (EntryKind.PAYMENT, EntryKind.REVERSAL):
         return Totals(received_minor=cash_minor, due_minor=-paid_minor, refund_minor=refundable_minor)
     return Totals(returned_minor=-cash_minor, due_minor=-paid_minor, refund_minor=refundable_minor)
+
+
+def _net_flow_minor(entry: Entry, pots: tuple[Pot, ...]) -> int:
+    """Return the amount that the entry moves into a group of pots; negative if money leaves the group."""
+    entering_minor = entry.amount_minor if entry.to_pot in pots else 0
+    leaving_minor = entry.amount_minor if entry.from_pot in pots else 0
+    return entering_minor - leaving_minor
 
 
 class _Side(NamedTuple):
@@ -218,12 +222,11 @@ def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, .
         return ()
     changes = _changes(before, after)
     payments = {payment.id: payment for payment in (*before.payments, *after.payments)}
-    return tuple(
-        entry
-        for payment, sides in (*_chargebacks(before, after), *changes.items())
-        for origin, target, amount_minor in _pair_sides(sides)
-        for entry in _entries(payments[payment], origin, target, amount_minor, today)
-    )
+    entries: list[Entry] = []
+    for payment_id, sides in (*_chargebacks(before, after), *changes.items()):
+        for origin, target, amount_minor in _pair_sides(sides):
+            entries += _entries(payments[payment_id], origin, target, amount_minor, today)
+    return tuple(entries)
 
 
 def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter[_Side]]]:
@@ -239,7 +242,8 @@ def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter
 def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
     """Return the change of each side, by payment. The changes of a payment add up to zero."""
     changes: dict[str, Counter[_Side]] = {}
-    arrived_by_payment, refunded_by_payment_and_refund = Counter[str](), Counter[tuple[str, str]]()
+    arrived_by_payment = Counter[str]()
+    refunded_by_payment_and_refund = Counter[tuple[str, str]]()
     refunds: dict[str, Refund] = {}
     for sign, account in ((-1, before), (1, after)):
         for payment in account.payments:
@@ -253,8 +257,9 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
             changes[dispute.payment][_CHARGEBACK_OFFSET] += sign * dispute.offset_minor
         for refund in account.refunds:
             refunds[refund.id] = refund
-            for part in refund.parts if refund.status is RefundStatus.SENT else ():
-                refunded_by_payment_and_refund[part.payment, refund.id] += sign * part.amount_minor
+            if refund.status is RefundStatus.SENT:
+                for part in refund.parts:
+                    refunded_by_payment_and_refund[part.payment, refund.id] += sign * part.amount_minor
     for (payment_id, refund_id), amount_minor in refunded_by_payment_and_refund.items():
         kind = EntryKind.REFUND if amount_minor > 0 else EntryKind.REFUND_FAILED
         changes[payment_id][_Side(Pot.OUTSIDE, kind=kind, refund=refunds[refund_id])] += amount_minor

@@ -52,7 +52,8 @@ class Entries:
 
     def put(self, registration_id: str, entry: Entry, *, is_undecided: bool) -> None:
         """Add or update a registration's entry."""
-        if (before := self.listed.pop(registration_id, None)) is not None:
+        before = self.listed.pop(registration_id, None)
+        if before is not None:
             self.mailboxes.discard(before.mailbox)
         if entry.listed:
             self.listed[registration_id] = entry
@@ -61,7 +62,8 @@ class Entries:
                 self.public_ids[registration_id] = protocol.entry_id(registration_id)
         elif before is not None:
             del self.public_ids[registration_id]
-        if entry.outcome is protocol.EntryOutcome.WON and not (before and before.outcome):
+        had_outcome = before and before.outcome
+        if entry.outcome is protocol.EntryOutcome.WON and not had_outcome:
             self._won.update(dict(entry.need or ()))
         if not is_undecided:
             self.undecided.discard(registration_id)
@@ -88,12 +90,12 @@ class Entries:
             self._turn = next(self._turns, None)
         if self._turn is not None:
             return self._turn
-        while self._late and self._late[0][1] not in self.undecided:
+        while self._late:
+            arrival, registration_id = self._late[0]
+            if registration_id in self.undecided:
+                return Turn(registration_id, arrival, rank=None)
             heappop(self._late)
-        if not self._late:
-            return None
-        arrival, registration_id = self._late[0]
-        return Turn(registration_id, arrival, rank=None)
+        return None
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"

@@ -28,8 +28,9 @@ def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetT
     """
     if not pools:
         return []
+    removal_lines = [removals_line(removals)] if removals else []
     return [
-        *([removals_line(removals)] if removals else []),
+        *removal_lines,
         seats_line("seats", [pool.seats for pool in pools]),
         seats_line("outside", [pool.outside for pool in pools]),
     ]
@@ -45,7 +46,7 @@ def list_lines(
     listed: Mapping[str, Entry], pools: Sequence[DrawnPool], public_id: _PublicId = entry_id
 ) -> Iterator[str]:
     """Yield a line for each entry in `listed`, which is keyed by registration id."""
-    endings_by_need = {}
+    endings_by_need = {}  # most entries request the same seats, so each line ending is formatted only once
     for registration_id, entry in listed.items():
         if entry.need not in endings_by_need:
             endings_by_need[entry.need] = seats_line("", seats_requested_by(entry, pools)) if pools else ""

@@ -46,7 +46,9 @@ class Draw:
 
     @property
     def protocol(self) -> str:
-        return VERSION_3 if self.publishes_removals else VERSION_2 if self.proves_winners else VERSION_1
+        if self.publishes_removals:
+            return VERSION_3
+        return VERSION_2 if self.proves_winners else VERSION_1
 
     @property
     def chain_hash(self) -> str | None:

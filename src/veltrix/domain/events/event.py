@@ -346,9 +346,8 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     @property
     def sells_only_vouchers(self) -> bool:
         """Whether the event sells passes, and each has one visit."""
-        return {
-            ticket_type.pass_terms.visits for ticket_type in self.ticket_types if ticket_type.pass_terms
-        } == {1}
+        all_terms = [ticket_type.pass_terms for ticket_type in self.ticket_types if ticket_type.pass_terms]
+        return bool(all_terms) and all(terms.visits == 1 for terms in all_terms)
 
     @property
     def is_date(self) -> bool:
@@ -631,7 +630,9 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         starts_ms = self.planned_start_ms()
         zone = self.time_zone
         times = sorted(starts_ms - lead_h * _HOUR_MS for lead_h in hours)
-        for previous, day in pairwise(self.scheduled_days() if hours else ()):
+        if not hours:
+            return times
+        for previous, day in pairwise(self.scheduled_days()):
             due_ms = max(day.planned_start_ms(zone) - min(hours) * _HOUR_MS, previous.planned_end_ms(zone))
             if due_ms < day.planned_start_ms(zone):
                 times.append(due_ms)

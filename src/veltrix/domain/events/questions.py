@@ -58,7 +58,8 @@ class Condition(Struct, frozen=True):
     def is_met_by(self, answer: object) -> bool:
         if isinstance(answer, bool):
             answer = str(answer).lower()
-        return any(choice in self.answers for choice in (answer if isinstance(answer, list) else [answer]))
+        choices = answer if isinstance(answer, list) else [answer]
+        return any(choice in self.answers for choice in choices)
 
 
 class Question(Struct, frozen=True):
@@ -149,22 +150,16 @@ class Form(Struct, frozen=True):
         """Return a copy that offers former choices again, limited to `chosen_keys` if given."""
         if not any(question.former for question in self.questions):
             return self
-        return replace(
-            self,
-            questions=tuple(
-                replace(
-                    question,
-                    choices={
-                        key: text
-                        for key, text in question.known_choices.items()
-                        if key in question.choices or chosen_keys is None or key in chosen_keys
-                    },
-                )
-                if question.former
-                else question
-                for question in self.questions
-            ),
-        )
+        questions = list(self.questions)
+        for index, question in enumerate(questions):
+            if question.former:
+                choices = {
+                    key: text
+                    for key, text in question.known_choices.items()
+                    if key in question.choices or chosen_keys is None or key in chosen_keys
+                }
+                questions[index] = replace(question, choices=choices)
+        return replace(self, questions=tuple(questions))
 
 
 def skipped_questions(questions: Iterable[Question], answers: Mapping[str, object]) -> set[str]:

@@ -38,6 +38,7 @@ def announced_changes(
         return event.changes
     old_spec = event.spec
     redacted_note = without_join_url(note or "", event.spec, spec)
+    differences = [] if silent else _differences(old_spec, spec)
     new_changes = {
         (aspect, day): Change(
             aspect,
@@ -51,17 +52,17 @@ def announced_changes(
             day,
             ends_postponement=bool(old_spec.postponed_ms) and not spec.postponed_ms,
         )
-        for aspect, day in ([] if silent else _differences(old_spec, spec))
+        for aspect, day in differences
     }
     # Keep the earlier changes, unless a new one supersedes them or their day was removed.
-    earlier_changes = [
-        replace(
-            change,
-            note=without_join_url(change.note, spec) if new_changes or note is UNSET else redacted_note,
-        )
-        for change in event.changes
-        if (change.aspect, change.day) not in new_changes and (change.day is None or spec.day(change.day))
-    ]
+    replaces_notes = not new_changes and note is not UNSET
+    earlier_changes = []
+    for change in event.changes:
+        is_superseded = (change.aspect, change.day) in new_changes
+        is_day_removed = change.day is not None and not spec.day(change.day)
+        if not is_superseded and not is_day_removed:
+            new_note = redacted_note if replaces_notes else without_join_url(change.note, spec)
+            earlier_changes.append(replace(change, note=new_note))
     return (*earlier_changes, *new_changes.values())
 
 
@@ -82,7 +83,8 @@ def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
             moved[key] = PreviousTime(key, event.version + 1, *first.planned_times_ms, offsets_ms)
     keys = {*new_periods, *(row.key for row in spec.slot_rows)}
     # Earlier moves are kept as long as their day or row exists and has not moved again.
-    return tuple(({time.key: time for time in event.moves.previous if time.key in keys} | moved).values())
+    earlier_moves = {time.key: time for time in event.moves.previous if time.key in keys}
+    return tuple((earlier_moves | moved).values())
 
 
 def _day_periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
@@ -104,24 +106,24 @@ def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int
     previous = {time.key: time for time in event.moves.previous if time.version >= version}
     moves = []
     for period, _, slot in schedule:
-        if not period.cancelled and (time := previous.get(slot.row.key if slot else period.key)):
-            offset_ms = _previous_offset_ms(time, slot) if slot else 0
-            starts, ends = (
-                local_time(at_ms + offset_ms, event.spec.time_zone)
-                for at_ms in (time.starts_ms, time.ends_ms)
-            )
-            if slot is None or (starts, ends) != _times(period):  # a row may have moved only in part
-                moves.append(ScheduleMove(Day(period.key, starts, ends), period))
+        time = previous.get(slot.row.key if slot else period.key)
+        if period.cancelled or not time:
+            continue
+        offset_ms = _previous_offset_ms(time, slot) if slot else 0
+        starts = local_time(time.starts_ms + offset_ms, event.spec.time_zone)
+        ends = local_time(time.ends_ms + offset_ms, event.spec.time_zone)
+        if slot is None or (starts, ends) != _times(period):  # a row may have moved only in part
+            moves.append(ScheduleMove(Day(period.key, starts, ends), period))
     return tuple(moves)
 
 
 def _previous_offset_ms(previous: PreviousTime, slot: Slot) -> int:
     """How long after slot 1 the slot began before the move. A slot that was added since has not moved."""
     if previous.offsets_ms:
-        return dict(enumerate((0, *previous.offsets_ms), 1)).get(
-            slot.number, slot.planned_start_ms - previous.starts_ms
-        )
-    return (slot.row.position(slot.number) - slot.row.position(1)) * (previous.ends_ms - previous.starts_ms)
+        offsets_by_slot_number = dict(enumerate((0, *previous.offsets_ms), start=1))
+        return offsets_by_slot_number.get(slot.number, slot.planned_start_ms - previous.starts_ms)
+    slot_length_ms = previous.ends_ms - previous.starts_ms
+    return (slot.row.position(slot.number) - slot.row.position(1)) * slot_length_ms
 
 
 def changes_since(event: Event, version: int) -> list[Change]:
@@ -131,7 +133,9 @@ def changes_since(event: Event, version: int) -> list[Change]:
 
 def reveals_join_url(text: str, spec: EventSpec) -> bool:
     """Whether the text contains the link to join, even without its scheme or query."""
-    address = (spec.join_url or "").partition("://")[2].partition("?")[0].rstrip("/")
+    _, _, without_scheme = (spec.join_url or "").partition("://")
+    without_query, _, _ = without_scheme.partition("?")
+    address = without_query.rstrip("/")
     return bool(address) and address.lower() in text.lower()
 
 

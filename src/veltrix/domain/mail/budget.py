@@ -18,6 +18,7 @@ Usage = Sequence[tuple[int, int]]
 """When mails were sent, in ms, and how many; the oldest first."""
 
 _PERIODS_MS: Final = tuple(ms + limits.MAIL_BUDGET_MARGIN_MS for ms in (60_000, 3_600_000, limits.DAY_MS))
+"""A minute, an hour and a day, each with a safety margin."""
 _BUCKETS_PER_PERIOD: Final = 100
 _RESERVE_PERCENT: Final = {Priority.NORMAL: 10, Priority.BULK: 20}
 """The share of each limit that mails of this priority must leave for more urgent mails."""
@@ -64,7 +65,8 @@ class MailBudget:
         """Return whether normal-priority mail is blocked now, and a queue of `waiting` mails would be
         overdue.
         """
-        next_ms, last_ms = (self.due_ms(usage, Priority.NORMAL, now_ms, ahead) for ahead in (0, waiting))
+        next_ms = self.due_ms(usage, Priority.NORMAL, now_ms, ahead=0)
+        last_ms = self.due_ms(usage, Priority.NORMAL, now_ms, ahead=waiting)
         return next_ms > now_ms and last_ms > now_ms + limits.MAIL_OVERDUE_MS
 
 
@@ -79,12 +81,10 @@ def _due_ms(period_limits: list[tuple[int, int]], usage: Usage, now_ms: int, ahe
     # The mails ahead fill whole periods. The remainder, followed by this mail, needs room in one more
     # period, and must also satisfy the shorter limits from the time its first mail can be sent.
     full_periods, remainder = divmod(ahead, limit)
-    room_for_first_ms, room_for_last_ms = (
-        _below_limit_ms(usage, period_ms, limit - count, now_ms) for count in (0, remainder)
-    )
-    due_ms = full_periods * period_ms + max(
-        room_for_last_ms, _due_ms(shorter_limits, (), room_for_first_ms, remainder)
-    )
+    room_for_first_ms = _below_limit_ms(usage, period_ms, limit, now_ms)
+    room_for_last_ms = _below_limit_ms(usage, period_ms, limit - remainder, now_ms)
+    remainder_sent_ms = _due_ms(shorter_limits, usage=(), now_ms=room_for_first_ms, ahead=remainder)
+    due_ms = full_periods * period_ms + max(room_for_last_ms, remainder_sent_ms)
     return max(due_ms, _due_ms(shorter_limits, usage, now_ms, ahead))
 
 
@@ -104,9 +104,12 @@ def compact_usage(usage: Usage, now_ms: int) -> Usage:
     """
     buckets: dict[tuple[int, int], tuple[int, int]] = {}
     for at_ms, count in sorted((min(at_ms, now_ms), count) for at_ms, count in usage if count):
-        if period_ms := next((ms for ms in _PERIODS_MS if now_ms - at_ms < ms), 0):
+        # Older entries get coarser buckets. Those older than the longest period are dropped.
+        period_ms = next((ms for ms in _PERIODS_MS if now_ms - at_ms < ms), None)
+        if period_ms is not None:
             bucket = period_ms, at_ms * _BUCKETS_PER_PERIOD // period_ms
-            buckets[bucket] = at_ms, count + buckets.get(bucket, (0, 0))[1]
+            _, earlier_count = buckets.get(bucket, (0, 0))
+            buckets[bucket] = at_ms, earlier_count + count
     return list(buckets.values())
 
 

@@ -91,34 +91,37 @@ class Bookkeeper:
 
     def account(self) -> Account:
         """Return the current state as an immutable account."""
+        charges = [
+            TicketCharge(*claim, minor, *self.rates[claim.ticket_number])
+            for claim, minor in self.charges.items()
+        ]
+        funds = [Funds(*position, minor) for position, minor in self.funds.items()]
+        lapsed = [
+            LapsedPrice(claim.ticket_number, claim.order, minor) for claim, minor in self.lapsed.items()
+        ]
+        test_payments = self.test_payments
+        if test_payments:  # keep only the ids of those that are still in the account
+            test_payments = tuple(payment for payment in self.payments if payment in self.test_payments)
         return Account(
             self.order,
-            tuple(
-                [
-                    TicketCharge(*claim, minor, *self.rates[claim.ticket_number])
-                    for claim, minor in self.charges.items()
-                ]
-            ),
-            tuple([Funds(*position, minor) for position, minor in self.funds.items()]),
+            tuple(charges),
+            tuple(funds),
             tuple(self.payments.values()),
             tuple(self.refunds.values()),
             tuple(self.buyers.values()),
             self.rebooked,
             self.origin,
-            tuple(
-                [LapsedPrice(claim.ticket_number, claim.order, minor) for claim, minor in self.lapsed.items()]
-            ),
+            tuple(lapsed),
             tuple(self.disputes.values()),
-            # Keep only the ids of the test payments that are still in the account. Most accounts have none.
-            self.test_payments
-            and tuple(payment for payment in self.payments if payment in self.test_payments),
+            test_payments,
             self._separates_test_money,
             self.keeps_donations,
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:
         """Raise a charge, or lower it by a negative amount."""
-        if charged_minor := self.charges.get(claim, 0) + amount_minor:
+        charged_minor = self.charges.get(claim, 0) + amount_minor
+        if charged_minor:
             assert charged_minor > 0, "a charge cannot become negative"
             self.charges[claim] = charged_minor
         else:
@@ -141,7 +144,8 @@ class Bookkeeper:
 
     def post(self, position: Position, amount_minor: int) -> None:
         """Add money to a position, or remove it by a negative amount. Nothing else changes `funds`."""
-        if balance_minor := self.funds.get(position, 0) + amount_minor:
+        balance_minor = self.funds.get(position, 0) + amount_minor
+        if balance_minor:
             assert balance_minor > 0, "no pot falls below zero"
             self.funds[position] = balance_minor
         else:
@@ -213,10 +217,8 @@ class Bookkeeper:
                 self.charge(claim, -amount_minor)
                 self.charge(claim._replace(order=order), amount_minor)
         for position, amount_minor in list(self.funds.items()):
-            if position.ticket_number in ticket_numbers and (position.order, position.pot) == (
-                self.order,
-                Pot.PRICE,
-            ):
+            is_holders_price = position.order == self.order and position.pot == Pot.PRICE
+            if is_holders_price and position.ticket_number in ticket_numbers:
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:

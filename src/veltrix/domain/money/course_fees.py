@@ -31,7 +31,9 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     add up to the total.
     """
     # By registration id: the fee, the money paid beyond the fee, and the unpaid part of the fee.
-    fees, surplus, shortfall = dict[str, int](), dict[str, int](), dict[str, int]()
+    fees: dict[str, int] = {}
+    surplus: dict[str, int] = {}
+    shortfall: dict[str, int] = {}
     # Running totals by (refund percentage, currency).
     price_totals = Counter[tuple[int, str]]()
     refund_totals = Counter[tuple[int, str]]()
@@ -56,21 +58,24 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
                 ticket_refund_minor(ticket, percent_of(ticket) or 0) for ticket in priced_tickets
             )
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
-        fees[registration.id] = fee_minor = price_minor - refund_share_minor
-        surplus[registration.id], shortfall[registration.id] = (
-            max(0, paid_minor - fee_minor),
-            max(0, fee_minor - paid_minor),
-        )
+        fee_minor = price_minor - refund_share_minor
+        fees[registration.id] = fee_minor
+        surplus[registration.id] = max(0, paid_minor - fee_minor)
+        shortfall[registration.id] = max(0, fee_minor - paid_minor)
     if not any(shortfall.values()) and per_ticket_refunds_minor == refund_totals.total():
         return {}
-    # Raise the fees of occurrences with a surplus, and lower those with a shortfall by the same total.
+    _move_fees(fees, surplus, shortfall)
+    return fees
+
+
+def _move_fees(fees: dict[str, int], surplus: dict[str, int], shortfall: dict[str, int]) -> None:
+    """Raise the fees of occurrences with a surplus, and lower those with a shortfall by the same total."""
     moved_minor = min(sum(surplus.values()), sum(shortfall.values()))
     for sign, amounts in ((1, surplus), (-1, shortfall)):
         remaining_minor = moved_minor
         for registration_id, amount_minor in amounts.items():
             fees[registration_id] += sign * min(remaining_minor, amount_minor)
             remaining_minor -= min(remaining_minor, amount_minor)
-    return fees
 
 
 def with_fee(
@@ -121,11 +126,9 @@ def never_paid_minor(registration: Registration, received_minor: int) -> tuple[i
 
 def _max_fee_minor(ticket: Ticket) -> int:
     """Return the highest fee that a cancelled ticket can bear."""
-    return (
-        (ticket.kept_minor or 0)
-        if ticket.promised_minor is UNSET
-        else ticket.price_minor - ticket.promised_minor
-    )
+    if ticket.promised_minor is UNSET:
+        return ticket.kept_minor or 0
+    return ticket.price_minor - ticket.promised_minor
 
 
 def _priced_tickets(registration: Registration) -> list[Ticket]:

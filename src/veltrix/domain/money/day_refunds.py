@@ -34,21 +34,24 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
 
 
 def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
-    """Apply pending reductions to a reactivated or draft registration, without a `RefundDay` command."""
+    """Apply all pending reductions in place to `after`, the new version of a registration.
+
+    This is for a reactivated or draft registration, which gets no `RefundDay` command.
+    """
     for day in spec.days:
-        if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
+        reductions = pending_reductions(spec, day, after)
+        if reductions and after.payment is not UNSET:
             after.items = tuple(apply_reduction(ticket, reductions) for ticket in after.items)
-            after.payment = replace(
-                after.payment, refunded_days=(*(after.payment.refunded_days or ()), day.key)
-            )
+            already_refunded = after.payment.refunded_days or ()
+            after.payment = replace(after.payment, refunded_days=(*already_refunded, day.key))
 
 
 def is_cancelled_midway(event: Event) -> bool:
-    """Whether a day was already over when the event was cancelled, which was its last change."""
-    spec = event.spec
-    return (
-        event.status is EventStatus.CANCELLED and spec.coming_days(event.changed_ms) != spec.scheduled_days()
-    )
+    """Whether the event was cancelled after at least one of its days was over."""
+    if event.status is not EventStatus.CANCELLED:
+        return False
+    cancelled_ms = event.changed_ms
+    return event.spec.coming_days(cancelled_ms) != event.spec.scheduled_days()
 
 
 def has_day_refund(registration: Registration, day: Day) -> bool:
@@ -59,7 +62,8 @@ def has_day_refund(registration: Registration, day: Day) -> bool:
 def has_reduction_notice(spec: EventSpec, day: Day, registration: Registration) -> bool:
     """Whether a `RefundDay` command has told, or will tell, the holder about this day's reduction.
 
-    No notice is sent for `deducted_days`, which only reduced a ticket that was added or changed later.
+    The holder gets no mail about `payment.deducted_days`. These days were already cancelled when a ticket was
+    added or changed, and were taken off its price at once.
     """
     if registration.payment is UNSET or day.key in (registration.payment.deducted_days or ()):
         return False
@@ -89,10 +93,8 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
         earlier_days = [day for day in excluded_days if day.key not in ticket.late_join.days]
         unprorated_days = bought_days(event.spec, registration, replace(ticket, late_join=UNSET))
         ticket = replace(ticket, price_minor=_price_less_shares(ticket, unprorated_days, earlier_days))
-    return replace(
-        ticket,
-        price_minor=_price_less_shares(ticket, bought_days(event.spec, registration, ticket), excluded_days),
-    )
+    priced_days = bought_days(event.spec, registration, ticket)
+    return replace(ticket, price_minor=_price_less_shares(ticket, priced_days, excluded_days))
 
 
 def record_refunded_days(
@@ -110,14 +112,13 @@ def record_refunded_days(
         for day in _days_excluded_from_price(event, before)
         if pending_reductions(event.spec, day, after)
     ]
-    if day_keys and after.payment is not UNSET:
-        after.payment = replace(
-            after.payment, refunded_days=(*(after.payment.refunded_days or ()), *day_keys)
-        )
-        if without_notice:
-            after.payment = replace(
-                after.payment, deducted_days=(*(after.payment.deducted_days or ()), *day_keys)
-            )
+    if not day_keys or after.payment is UNSET:
+        return
+    already_refunded = after.payment.refunded_days or ()
+    after.payment = replace(after.payment, refunded_days=(*already_refunded, *day_keys))
+    if without_notice:
+        already_deducted = after.payment.deducted_days or ()
+        after.payment = replace(after.payment, deducted_days=(*already_deducted, *day_keys))
 
 
 def pending_days(event: Event, registration: Registration) -> list[Day]:
@@ -153,12 +154,15 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Ticket) -> 
     keys = UNSET if registration.payment is UNSET else registration.payment.bought_days
     if ticket.late_join:
         keys = ticket.late_join.days
-    return [
-        day
-        for day in spec.days
-        if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.ticket_type,))
-        if not (ticket.donation or _is_exempt_from_refund(spec, ticket, day))
-    ]
+    if ticket.donation:
+        return []
+    days = []
+    for day in spec.days:
+        was_on_sale = keys is UNSET or day.key in keys
+        is_covered = was_on_sale and spec.day_admits(day.key, (ticket.ticket_type,))
+        if is_covered and not _is_exempt_from_refund(spec, ticket, day):
+            days.append(day)
+    return days
 
 
 def _is_exempt_from_refund(spec: EventSpec, ticket: Ticket, day: Day) -> bool:

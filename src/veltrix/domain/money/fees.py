@@ -80,15 +80,10 @@ def _waive_fees_for_cancelled_times(
     spec = event.spec
     # A ticket is stranded if it is valid only for time slots, and its last slot was cancelled.
     in_closed_slots = tickets_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
-    if affected_numbers := numbers & (in_closed_slots | tickets_on_refunded_days(spec, before)):
-        set_fees(
-            after,
-            {
-                ticket.number: 0
-                for ticket in before.items
-                if ticket.number in affected_numbers and ticket.price_minor
-            },
-        )
+    affected_numbers = numbers & (in_closed_slots | tickets_on_refunded_days(spec, before))
+    if affected_numbers:
+        affected = [ticket for ticket in before.items if ticket.number in affected_numbers]
+        set_fees(after, {ticket.number: 0 for ticket in affected if ticket.price_minor})
     return set(numbers - affected_numbers)
 
 
@@ -124,12 +119,10 @@ def _promise_refunds(after: Registration, numbers: Set[int], percents: Mapping[i
         percent = percents.get(ticket.number)
         if percent and ticket.number in numbers and is_undecided(after, ticket):
             promised_minor = ticket_refund_minor(ticket, percent)
-            is_full_refund = promised_minor == ticket.price_minor
-            tickets[index] = (
-                replace(ticket, kept_minor=0)
-                if is_full_refund
-                else replace(ticket, promised_minor=promised_minor)
-            )
+            if promised_minor == ticket.price_minor:  # a full refund leaves nothing to decide
+                tickets[index] = replace(ticket, kept_minor=0)
+            else:
+                tickets[index] = replace(ticket, promised_minor=promised_minor)
     after.items = tuple(tickets)
 
 
@@ -140,24 +133,19 @@ def charge_downgrade_fee(
 
     Otherwise a downgrade would avoid the cancellation fee. From €40 to €20 at a 75% refund, the fee is €5.
     """
-    old_ticket, new_ticket = (
-        next(ticket for ticket in version.items if ticket.number == number) for version in (before, after)
-    )
+    old_ticket = next(ticket for ticket in before.items if ticket.number == number)
+    new_ticket = next(ticket for ticket in after.items if ticket.number == number)
     difference_minor = old_ticket.price_minor - new_ticket.price_minor
     is_exempt = old_ticket.donation and rules >= Fix.DONATION_IS_NO_FEE.since
     if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):
         return
-    percent = (
-        cancellation_refund_percent(event.spec, before, now_ms, old_ticket)
-        if may_return(event.spec, before, now_ms, old_ticket)
-        else 0
-    )
-    if (
-        percent
-        and rules >= Fix.UNIFORM_RETURNS.since
-        and number in used_items(before) | donations_of_others(before)
-    ):
-        percent = None
+    percent: int | None = 0
+    if may_return(event.spec, before, now_ms, old_ticket):
+        percent = cancellation_refund_percent(event.spec, before, now_ms, old_ticket)
+    if percent and rules >= Fix.UNIFORM_RETURNS.since:
+        decided_by_organizer = used_items(before) | donations_of_others(before)
+        if number in decided_by_organizer:
+            percent = None
     retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old_ticket.currency)
     retained_minor = min(retained_minor, _released_minor(event, after))
     if not retained_minor:
@@ -193,7 +181,8 @@ def retain_undecided(after: Registration) -> None:
     its undecided price difference (`downgrade_minor`), and the rest becomes its cancellation fee.
     """
     undecided_by_ticket = Counter[int]()
-    for funds in () if after.account is UNSET else after.account.funds:
+    all_funds = () if after.account is UNSET else after.account.funds
+    for funds in all_funds:
         if funds.pot is Pot.UNDECIDED:
             undecided_by_ticket[funds.ticket_number] += funds.amount_minor
     tickets = list(after.items)
@@ -217,15 +206,12 @@ def retain_undecided(after: Registration) -> None:
 
 def reduce_prices(after: Registration, percent: int, spared: Set[int]) -> None:
     """Take a percentage off the price of the confirmed tickets. They stay valid."""
-    after.items = tuple(
-        replace(
-            ticket,
-            price_minor=ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency),
-        )
-        if is_confirmed_ticket(after, ticket) and ticket.number not in spared
-        else ticket
-        for ticket in after.items
-    )
+    tickets = list(after.items)
+    for index, ticket in enumerate(tickets):
+        if is_confirmed_ticket(after, ticket) and ticket.number not in spared:
+            reduction_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
+            tickets[index] = replace(ticket, price_minor=ticket.price_minor - reduction_minor)
+    after.items = tuple(tickets)
 
 
 def refund_part(after: Registration, percent: int, spared: Set[int]) -> None:

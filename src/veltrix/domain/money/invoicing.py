@@ -56,7 +56,8 @@ class InvoiceCharges(NamedTuple):
 
     def paid_for(self, invoice: Invoice, open_invoices: Iterable[Invoice]) -> int:
         """Return the money that pays for one of the order's open invoices."""
-        return self.without(tickets_on(other for other in open_invoices if other != invoice)).paid_minor
+        other_invoices = [other for other in open_invoices if other != invoice]
+        return self.without(tickets_on(other_invoices)).paid_minor
 
 
 def tickets_on(invoices: Iterable[Invoice]) -> set[int]:
@@ -67,7 +68,12 @@ def tickets_on(invoices: Iterable[Invoice]) -> set[int]:
 def tax_in(gross_minor: int, tax_bp: int) -> int:
     """The tax that an amount contains. Halves are rounded up."""
     gross_bp = _HUNDRED_PERCENT_BP + tax_bp
-    return (2 * gross_minor * tax_bp + gross_bp) // (2 * gross_bp)
+    return _divide_half_up(gross_minor * tax_bp, gross_bp)
+
+
+def _divide_half_up(dividend: int, divisor: int) -> int:
+    """Divide integers, and round to the nearest result. Halves are rounded up."""
+    return (2 * dividend + divisor) // (2 * divisor)
 
 
 def rate_sums(lines: Iterable[InvoiceLine]) -> list[RateSum]:
@@ -182,9 +188,7 @@ def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     for part in ticket_type.tax_parts:
         list_total_minor += part.price_minor
         # Round the running total (half up), so that rounding errors do not add up.
-        scaled_total_minor = (
-            (2 * price_minor * list_total_minor + list_minor) // (2 * list_minor) if list_minor else 0
-        )
+        scaled_total_minor = _divide_half_up(price_minor * list_total_minor, list_minor) if list_minor else 0
         prices.append(scaled_total_minor - previous_total_minor)
         previous_total_minor = scaled_total_minor
     return prices
@@ -204,4 +208,4 @@ def amounts_of(
         for number in line.ticket_numbers:
             event = line.event or (events or {}).get(number, "")
             amounts[event, tax_bp, line.ticket_type] += line.price_minor
-    return +amounts
+    return +amounts  # keeps only the positive totals

@@ -1,11 +1,12 @@
-"""Derives from an event's facts which VAT its sales would have if its VAT history had never been lost.
+"""The second pass of the repair of VAT histories that release 1.1.0 lost; see `lost_vat_survey.py`.
 
-Release 1.1.0 did not store `Event.vat`, so after a restart, the next change of an order gave its tickets the
-current rates. The facts still show each change of VAT with the organizer's choice, and the rates at which
-each ticket was first charged.
+`Event.vat` records which sold tickets keep an earlier VAT rate. Release 1.1.0 did not store it, so after a
+restart, the next change of an order gave its tickets the current rates. The facts (the ledger's record of
+changes) still show each change of VAT with the organizer's choice, and the rates at which each ticket was
+first charged. `VatReconstruction` replays them to find the rates that each sale should have.
 
-A split is the division of a price among VAT rates. Corrections are applied with `Fix.VAT_KEEPS_SPLIT`, which
-also restores the splits that a correction changed in 1.1.0.
+A split is the division of a price among VAT rates. The replay also restores the splits that a correction
+changed in 1.1.0 (`Fix.VAT_KEEPS_SPLIT`).
 """
 
 from __future__ import annotations
@@ -57,7 +58,8 @@ class VatReconstruction:
         if fact.registration and fact.registration.account:
             self._read_sale(fact.kind, fact.registration, fact.registration.account)
         elif fact.event_after:
-            self.is_restored |= (fact.kind, fact.reason) == (FactKind.EVENT_CHANGED, VAT_RESTORED)
+            if fact.kind == FactKind.EVENT_CHANGED and fact.reason == VAT_RESTORED:
+                self.is_restored = True
             self._read_event(fact.event_after, numbered.log_time_ms)
 
     def restoration(self) -> RestoreVat:
@@ -102,7 +104,8 @@ class VatReconstruction:
                 after.vat.last_change_kept or (after.id, now_ms) in self._survey.unintended_corrections
             )
             history = history_after(before, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
-        self.event, self._recorded_history = replace(after, vat=history), after.vat
+        self.event = replace(after, vat=history)
+        self._recorded_history = after.vat
         if after.spec.ticket_types != before.spec.ticket_types:
             for sale in self._sales.values():
                 sale.right = with_corrected_rates(self.event, sale.right)
@@ -131,9 +134,8 @@ class VatReconstruction:
             charge for charge in earlier.charges if charge.ticket_number in transferred_numbers
         )
         if account.rebooked and account.rebooked != earlier.rebooked:
-            self._survey.departures[order.id] = rates_by_key(account.rebooked.charges) | rates_by_key(
-                earlier.charges
-            )
+            stored_rates = rates_by_key(account.rebooked.charges)
+            self._survey.departures[order.id] = stored_rates | rates_by_key(earlier.charges)
 
 
 def _is_still_charged(charge: TicketCharge, account: Account) -> bool:
@@ -166,12 +168,14 @@ def _rates_by_ticket(account: Account) -> tuple[tuple[int, Rates], ...]:
 
 def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
     """Return the VAT in the prices that these accounts are charged, as the event's report computes it."""
-    return _tax(
-        (charge.amount_minor, rates_of(type_as_sold(event, ticket_type, charge.rates)))
-        for account in accounts
-        for charge in account.without_test_payments().charges
-        if charge.pot is Pot.PRICE and (ticket_type := event.spec.ticket_type(charge.ticket_type))
-    )
+    amounts = []
+    for account in accounts:
+        for charge in account.without_test_payments().charges:
+            ticket_type = event.spec.ticket_type(charge.ticket_type)
+            if charge.pot is Pot.PRICE and ticket_type:
+                sold_type = type_as_sold(event, ticket_type, charge.rates)
+                amounts.append((charge.amount_minor, rates_of(sold_type)))
+    return _tax(amounts)
 
 
 def _paid_tax(account: Account, order: str) -> int:

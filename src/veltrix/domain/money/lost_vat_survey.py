@@ -1,9 +1,13 @@
-"""Finds the events whose VAT history release 1.1.0 may have lost. `lost_vat.py` then reconstructs each.
+"""The first pass of the repair of VAT histories that release 1.1.0 lost. `lost_vat.py` is the second pass.
 
-The survey also collects what one event's facts cannot show: the VAT rates of rebooked tickets, and unintended
-corrections. A correction is a change of VAT that also applies to sold tickets. A series copies a change to
-its passes and later occurrences, and read the organizer's choice "only for later sales" from the lost
-history. So a copy could become a correction by mistake.
+An event's VAT history records whether a change of VAT was a correction, which also applies to tickets already
+sold, or only for later sales. The survey reads all facts (the ledger's record of changes) to find the events
+that had a history. It also collects two things that the facts of a single event cannot show:
+
+- The VAT rates of tickets that were rebooked to another occurrence of a series.
+- Unintended corrections. A series copies a change of VAT to its passes and later occurrences. With the
+  history lost, the organizer's choice "only for later sales" was missing, so a copy could become a
+  correction.
 """
 
 from __future__ import annotations
@@ -54,9 +58,10 @@ class VatSurvey:
 
     def read(self, numbered: NumberedFact) -> None:
         fact = numbered.fact
+        order = fact.registration
         if (fact.rules_version or 0) >= Since.STORED_VAT:
             self._storing_partitions.add(numbered.partition)
-        elif (order := fact.registration) and order.account and order.account.rebooked:
+        elif order and order.account and order.account.rebooked:
             self.departures[order.id] = rates_by_key(order.account.rebooked.charges)
         elif fact.event_after and numbered.partition not in self._storing_partitions:
             self._read_event(fact.event_after)
@@ -66,7 +71,9 @@ class VatSurvey:
         """The event and time of each correction that copied a change meant only for later sales."""
         unintended = set()
         for changes in self._changes_by_series.values():
-            original, events_with_change = None, set[str]()
+            # In order of time, each original change is followed by its copies, at most one for each event.
+            original = None
+            events_with_change: set[str] = set()
             for change in sorted(changes.values()):
                 if original is None or change.event in events_with_change or not change.repeats(original):
                     original, events_with_change = change, set()
@@ -81,12 +88,14 @@ class VatSurvey:
             self.affected_events.add(event.id)
         if spec.series and history.changed_ms:
             change = _SeriesChange(
-                history.changed_ms,
-                not history.last_change_kept,
-                event.id,
-                spec.series.told is SeriesAnnouncement.CHANGE,
-                spec.sells_passes,
-                frozenset(rate for ticket_type in spec.ticket_types for rate in ticket_type.tax_rates_bp),
+                at_ms=history.changed_ms,
+                is_correction=not history.last_change_kept,
+                event=event.id,
+                is_copy=spec.series.told is SeriesAnnouncement.CHANGE,
+                sells_passes=spec.sells_passes,
+                rates_bp=frozenset(
+                    rate for ticket_type in spec.ticket_types for rate in ticket_type.tax_rates_bp
+                ),
             )
             self._changes_by_series[spec.series.id].setdefault((event.id, history.changed_ms), change)
 

@@ -44,9 +44,10 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
     assert old.payment and old.account and old.account.rebooked, "expected a priced, rebooked order"
     old_spec = event.spec
     now_ms = new.decided_ms
-    lead_ms = (new.payment and new.payment.lead_ms) or 0
-    # This is empty if nothing was promised at purchase.
-    promised = _carried_steps(old_spec, old, None, target, shifts=not lead_ms) if old.payment.promised else []
+    lead_ms = _lead_ms(new)
+    promised: list[PromisedRefund] = []
+    if old.payment.promised:
+        promised = _carried_steps(old_spec, old, ticket=None, target=target, shifts=not lead_ms)
     is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
         current_percent = cancellation_refund_percent(old_spec, old, now_ms) or 0
@@ -62,11 +63,9 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
         (old_ticket.ticket_type, new_ticket.ticket_type)
         for old_ticket, new_ticket in zip(old.rebooked_items(), new.tickets_and_donations(), strict=False)
     ]
-    return MovedTerms(
-        cap_refund_deadlines(best_steps(promised), target.planned_start_ms()) or UNSET,
-        lead_ms or UNSET,
-        tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
-    )
+    steps = cap_refund_deadlines(best_steps(promised), target.planned_start_ms())
+    discounts = tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ())
+    return MovedTerms(steps or UNSET, lead_ms or UNSET, discounts or UNSET)
 
 
 def rebooked_ticket_terms(
@@ -76,11 +75,17 @@ def rebooked_ticket_terms(
     percent = cancellation_refund_percent(spec, old, now_ms, ticket) or 0
     if percent <= (cancellation_refund_percent(spec, old, now_ms) or 0):
         return None
-    steps = _carried_steps(spec, old, ticket, target, shifts=percent == _FULL_PERCENT or not spec.has_date())
+    shifts = percent == _FULL_PERCENT or not spec.has_date()
+    steps = _carried_steps(spec, old, ticket, target, shifts=shifts)
     steps = [step for step in steps if step.percent <= percent]
     if refund_percent_at(tuple(steps), now_ms) < percent:
         steps += _steps_without_rebooking(spec, old, ticket, now_ms)
     return GrantedTerms(now_ms, cap_refund_deadlines(best_steps(steps), target.planned_start_ms()))
+
+
+def _lead_ms(order: Registration) -> int:
+    """Return how much earlier than usual the order's refund deadlines fall."""
+    return (order.payment.lead_ms or 0) if order.payment else 0
 
 
 def _carried_steps(
@@ -88,7 +93,7 @@ def _carried_steps(
 ) -> list[PromisedRefund]:
     """Return the old order's best refund steps. With `shifts`, their deadlines move to the new date."""
     # The old deadlines count from the old start minus the old lead. Shifted, they count from the new start.
-    anchor_ms = spec.planned_start_ms() - ((old.payment and old.payment.lead_ms) or 0)
+    anchor_ms = spec.planned_start_ms() - _lead_ms(old)
     shift_ms = target.planned_start_ms() - anchor_ms if shifts else 0
     return [replace(step, until_ms=step.until_ms + shift_ms) for step in best_refund_terms(spec, old, ticket)]
 

@@ -77,10 +77,11 @@ def _refunded_days_minor(spec: EventSpec, registration: Registration, ticket: Ti
     quarter.
     """
     days = [] if ticket.addon else bought_days(spec, registration, ticket)
-    refunded_day_count = sum(bought_ms(registration) <= day.refund.before_ms for day in days if day.refund)
-    return refunded_day_count and part_minor(
-        ticket.covered_minor, refunded_day_count, len(days), ticket.currency
-    )
+    refunds = [day.refund for day in days if day.refund]
+    refunded_day_count = sum(1 for refund in refunds if bought_ms(registration) <= refund.before_ms)
+    if not refunded_day_count:
+        return 0
+    return part_minor(ticket.covered_minor, refunded_day_count, len(days), ticket.currency)
 
 
 def _add_settled_amount(ticket: Ticket, amount_minor: int) -> Ticket:

@@ -100,12 +100,11 @@ def quote(
     remaining = Counter(free)
     granted = []
     waitlisted_addons = set()
-    remaining.subtract(
-        pool for ticket_type in filter(None, map(spec.ticket_type, type_keys)) for pool in ticket_type.pools
-    )
+    for ticket_type in _known_types(spec, type_keys):
+        remaining.subtract(ticket_type.pools)
     for index, (ticket, key) in enumerate(zip(tickets, type_keys, strict=True)):
         addons = []
-        for addon in filter(None, map(spec.ticket_type, ticket.addons)):
+        for addon in _known_types(spec, ticket.addons):
             if all(remaining[pool] > 0 for pool in addon.pools):
                 remaining.subtract(addon.pools)
             elif spec.waitlist is None:
@@ -118,6 +117,11 @@ def quote(
     return Quote(
         [line._replace(waits=(line.ticket, line.ticket_type.key) in waitlisted_addons) for line in lines]
     )
+
+
+def _known_types(spec: EventSpec, keys: Iterable[str]) -> Iterable[TicketType]:
+    """Return the ticket types with these keys, skipping unknown keys."""
+    return filter(None, map(spec.ticket_type, keys))
 
 
 def price_lines(
@@ -186,7 +190,8 @@ def group_prices(
         eligible = [ticket_id for ticket_id in ranked if discount.covers(tickets[ticket_id][0])]
         # The discount applies from the ticket that reaches the minimum, or with `all_tickets` to all of them.
         from_minimum = eligible[discount.min_tickets - 1 :]
-        for ticket_id in eligible if from_minimum and discount.all_tickets else from_minimum:
+        discounted = eligible if from_minimum and discount.all_tickets else from_minimum
+        for ticket_id in discounted:
             percents[ticket_id] = max(percents[ticket_id], discount.percent)
     prices = {}
     for ticket_id, (type_key, price) in tickets.items():
@@ -217,10 +222,14 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
     if not (spec.prorated and _is_fixed_price_ticket(ticket_type)):
         return ticket_type
     # When each day stops being charged. A purchase at exactly `before_ms` still gets the refund, hence + 1.
-    ends_ms = [
-        min(day.planned_end_ms(spec.time_zone), day.refund.before_ms + 1) if day.refund else spec.ends_ms(day)
+    priced_days = [
+        day
         for day in spec.days
         if (day.refund or not day.cancelled) and spec.day_admits(day.key, (ticket_type.key,))
+    ]
+    ends_ms = [
+        min(day.planned_end_ms(spec.time_zone), day.refund.before_ms + 1) if day.refund else spec.ends_ms(day)
+        for day in priced_days
     ]
     missed_days = sum(is_reached(end_ms, spec.schedule_time_ms(bought_ms)) for end_ms in ends_ms)
     if missed_days == len(ends_ms):

@@ -30,12 +30,15 @@ def with_requested_offer(spec: EventSpec, now_ms: int, *, follows_start: bool) -
     """
     offer = with_full_refund(spec, now_ms, follows_start=follows_start).full_refund
     is_new = offer is not spec.full_refund
-    return replace(spec, full_refund=replace(offer, before_ms=0)) if offer and is_new else spec
+    if not offer or not is_new:
+        return spec
+    return replace(spec, full_refund=replace(offer, before_ms=0))
 
 
 def with_offer_until_start(spec: EventSpec) -> EventSpec:
     """Shorten an automatic offer that would outlast the event's start."""
-    if (offer := spec.full_refund) is None:
+    offer = spec.full_refund
+    if offer is None:
         return spec
     until_ms = max(offer.earliest_end_ms, _capped_at_start_ms(spec, offer.until_ms))
     return replace(spec, full_refund=replace(offer, until_ms=until_ms))

@@ -73,20 +73,25 @@ def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRef
 
 
 def grant_terms(spec: EventSpec, before: Registration | None, after: Registration, now_ms: int) -> None:
-    """Give the published terms to the tickets that have just got their place in `after`."""
+    """Store the current refund terms on the tickets that have just got their place.
+
+    `before` and `after` are the registration's old and new version. `after` is modified in place.
+    """
     if not after.payment or after.status not in SEATED:
         return
     has_start = isinstance(spec.starts_ms(), int)
     if before is None and (has_start or after.payment.bought_ms):
         return  # a new order has the published terms, and a transferred ticket keeps its rights
-    if published := current_refund_terms(spec, after.payment.lead_ms or 0):
-        terms = GrantedTerms(now_ms, published if has_start else ())
-        earlier = before.items if before and before.status in SEATED else ()
-        placed = {ticket.number for ticket in earlier if ticket.has_place}
-        after.items = tuple(
-            replace(ticket, terms=terms) if ticket.has_place and ticket.number not in placed else ticket
-            for ticket in after.items
-        )
+    published = current_refund_terms(spec, after.payment.lead_ms or 0)
+    if not published:
+        return
+    terms = GrantedTerms(now_ms, published if has_start else ())
+    earlier_items = before.items if before and before.status in SEATED else ()
+    already_placed = {ticket.number for ticket in earlier_items if ticket.has_place}
+    after.items = tuple(
+        replace(ticket, terms=terms) if ticket.has_place and ticket.number not in already_placed else ticket
+        for ticket in after.items
+    )
 
 
 def _own_terms(registration: Registration, ticket: Ticket | None) -> GrantedTerms | UnsetType:
@@ -99,7 +104,8 @@ def _current_terms_for(
     spec: EventSpec, registration: Registration, since_ms: int
 ) -> tuple[PromisedRefund, ...]:
     """Return the current terms, without the steps that had lapsed when the event moved after `since_ms`."""
-    steps = current_refund_terms(spec, (registration.payment and registration.payment.lead_ms) or 0)
+    lead_ms = registration.payment.lead_ms if registration.payment else 0
+    steps = current_refund_terms(spec, lead_ms or 0)
     for cutoff in spec.refund_cutoffs:
         if since_ms <= cutoff.at_ms:
             steps = tuple(step for step in steps if spec.planned_start_ms() - step.until_ms < cutoff.left_ms)
@@ -111,9 +117,9 @@ def with_refund_cutoff(before: EventSpec, after: EventSpec, now_ms: int, moved_m
 
     The cutoff applies to the purchases made until `moved_ms`.
     """
-    left_ms, new_left_ms = (
-        spec.planned_start_ms() - spec.schedule_time_ms(now_ms) for spec in (before, after)
-    )
+    # The time that is left until the start, before and after the move.
+    left_ms = before.planned_start_ms() - before.schedule_time_ms(now_ms)
+    new_left_ms = after.planned_start_ms() - after.schedule_time_ms(now_ms)
     if new_left_ms <= left_ms or not current_refund_terms(before):
         return after
     cutoffs = (*before.refund_cutoffs, RefundCutoff(moved_ms, left_ms))
@@ -125,11 +131,9 @@ def course_returns_ms(first: EventSpec) -> int:
     cancel_until_ms = first.cancellation_deadline_ms()
     if not first.returning:
         return 0
-    return (
-        first.planned_start_ms()
-        if cancel_until_ms is None
-        else min(cancel_until_ms, first.planned_start_ms())
-    )
+    if cancel_until_ms is None:
+        return first.planned_start_ms()
+    return min(cancel_until_ms, first.planned_start_ms())
 
 
 def cap_refund_deadlines(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[PromisedRefund, ...]:
@@ -237,17 +241,16 @@ def ticket_refund_minor(ticket: Ticket, percent: int) -> int:
 
 def coin_minor(currency: str) -> int:
     """The smallest amount that payment providers move, in minor units."""
-    return (
-        _SMALLEST_THREE_DECIMAL_AMOUNT
-        if MINOR_DIGITS.get(currency) == 3
-        else _SMALLEST_AMOUNTS.get(currency, 1)
-    )
+    if MINOR_DIGITS.get(currency) == 3:
+        return _SMALLEST_THREE_DECIMAL_AMOUNT
+    return _SMALLEST_AMOUNTS.get(currency, 1)
 
 
 def part_minor(price_minor: int, numerator: int, denominator: int, currency: str) -> int:
     """Return a fraction of a price, rounded up to an amount that can be paid."""
     coin = coin_minor(currency)
-    return min(price_minor, -(-price_minor * numerator // (denominator * coin)) * coin)
+    coins = -(-price_minor * numerator // (denominator * coin))  # integer division that rounds up
+    return min(price_minor, coins * coin)
 
 
 def check_steps(spec: EventSpec) -> str | None:

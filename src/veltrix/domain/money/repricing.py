@@ -36,9 +36,8 @@ def reprice_ticket(
         return replace(ticket, ticket_type=target.key, currency=target.currency)
     # If late joiners pay only for the remaining days (prorating), `list_minor` keeps the price of all days.
     list_minor = UNSET if ticket.list_minor is UNSET else target.price_minor
-    target = prorated(
-        event.spec, target, ticket.late_join.at_ms if ticket.late_join else bought_ms(registration)
-    )
+    joined_ms = ticket.late_join.at_ms if ticket.late_join else bought_ms(registration)
+    target = prorated(event.spec, target, joined_ms)
     price_minor = price_with(code, target)
     changed = replace(
         ticket, ticket_type=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
@@ -48,9 +47,8 @@ def reprice_ticket(
         changed.group_price = GroupPrice(
             target.price_minor, single_minor=price_minor, charged_minor=price_minor
         )
-        changed.group_price = prices_in_group(event.spec, registration, (*registration.items, changed))[
-            ticket.number
-        ]
+        prices_by_number = prices_in_group(event.spec, registration, (*registration.items, changed))
+        changed.group_price = prices_by_number[ticket.number]
         price_minor = changed.group_price.charged_minor
     # Deduct what the organizer waived or received elsewhere (`covered_minor`), and earlier refunds.
     changed.price_minor = max(0, price_minor - ticket.covered_minor - (ticket.refunded_minor or 0))
@@ -149,12 +147,13 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
     prices = prices_in_group(event.spec, after, after.items)
     tickets = list(after.items)
     for index, ticket in enumerate(tickets):
-        if not (ticket.active and (old_price := ticket.group_price)):
+        old_price = ticket.group_price
+        if not ticket.active or not old_price:
             continue
-        if (change_minor := prices[ticket.number].charged_minor - old_price.charged_minor) < 0:
-            price_minor = max(
-                0, ticket.price_minor + _scale_discount_change(event, after, ticket, old_price, change_minor)
-            )
+        change_minor = prices[ticket.number].charged_minor - old_price.charged_minor
+        if change_minor < 0:
+            scaled_change_minor = _scale_discount_change(event, after, ticket, old_price, change_minor)
+            price_minor = max(0, ticket.price_minor + scaled_change_minor)
             tickets[index] = replace(ticket, price_minor=price_minor, group_price=prices[ticket.number])
     after.items = tuple(tickets)
 
@@ -163,7 +162,7 @@ def prices_in_group(
     spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]
 ) -> dict[int, GroupPrice]:
     """Return the prices, by ticket number, that these tickets would have if ordered together."""
-    discounts = registration.payment.discounts or () if registration.payment else ()
+    discounts = (registration.payment.discounts or ()) if registration.payment else ()
     group = {
         ticket.number: (ticket.ticket_type, ticket.group_price) for ticket in tickets if ticket.group_price
     }
@@ -230,11 +229,13 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
     tickets = list(after.items)
     remaining_minor = total_minor = sum(returned.values())
     for index, ticket in enumerate(tickets):
-        if not (ticket.active and (old_price := ticket.group_price)):
+        old_price = ticket.group_price
+        if not ticket.active or not old_price:
             continue
         lost_discount_minor = prices[ticket.number].charged_minor - old_price.charged_minor
         increase_minor = _scale_discount_change(event, after, ticket, old_price, lost_discount_minor)
-        if (applied_minor := min(remaining_minor, increase_minor)) > 0:
+        applied_minor = min(remaining_minor, increase_minor)
+        if applied_minor > 0:
             new_price = replace(
                 old_price,
                 charged_minor=old_price.charged_minor + lost_discount_minor * applied_minor // increase_minor,

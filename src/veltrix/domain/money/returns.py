@@ -1,8 +1,10 @@
-"""Decides a return: who may cancel which tickets, whether they were used, and what refund is promised.
+"""Decides a return (the cancellation of tickets): who may cancel which tickets, and what refund is promised.
 
-Rules, pages, previews and the box office ask `judge_return`, and `fees.apply_return` carries out its verdict.
-Refunds that cancel nothing share its definitions of used tickets and of donations. `rules` is always a
-version of the business rules.
+Business rules, pages, previews and the box office call `judge_return`, and `fees.apply_return` carries out
+its verdict. The module also defines which tickets count as used and which money is a donation, because
+refunds without a cancellation need the same answers.
+
+`rules` is a version of the business rules. `rules >= Fix.X.since` asks whether that version has correction X.
 """
 
 from __future__ import annotations
@@ -70,25 +72,27 @@ def judge_return(
 
     If `ticket` is None, the whole order is returned.
     """
-    named = (ticket, *together) if ticket else ()
-    returned = {item.number: item for each in named for item in order.returned_with(each)}
-    items = list(returned.values()) or order.active_tickets()
+    named_tickets = (ticket, *together) if ticket else ()
+    items = _with_groups_and_addons(order, named_tickets) or order.active_tickets()
     ends_last_ticket = ticket is not None and all(other in items for other in order.tickets())
     if ends_last_ticket and order.status not in SEATED and rules >= Fix.DONATION_IS_NO_TICKET.since:
         items = order.active_tickets()  # a donation does not wait for seats or approval on its own
     refusal = _refusal(spec, order, items, now_ms, by, rules)
     if by is ReturnedBy.CONTACT:
-        of_others = _transferred_items(order) | donations_of_others(order, rules)
-        items = [item for item in items if item.number not in of_others]
-        if passed_on := [each.number for each in named if each.number in of_others]:
-            refusal = refusal or (Refusal.UNKNOWN_TICKET, f"ticket {passed_on[0]} was passed on")
-    if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE) and (detail := too_small_rest(spec, order, items)):
-        refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
-    percents = {
-        item.number: percent
-        for item in items
-        if (percent := cancellation_refund_percent(spec, order, now_ms, item)) is not None
-    }
+        numbers_of_others = _transferred_items(order) | donations_of_others(order, rules)
+        items = [item for item in items if item.number not in numbers_of_others]
+        transferred = [named.number for named in named_tickets if named.number in numbers_of_others]
+        if transferred:
+            refusal = refusal or (Refusal.UNKNOWN_TICKET, f"ticket {transferred[0]} was passed on")
+    if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE):
+        detail = too_small_rest(spec, order, items)
+        if detail:
+            refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
+    percents: dict[int, int] = {}
+    for item in items:
+        percent = cancellation_refund_percent(spec, order, now_ms, item)
+        if percent is not None:
+            percents[item.number] = percent
     # A pass's holder can only withdraw from the contract, which charges the used visits.
     pass_keys = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.pass_terms}
     if any(item.ticket_type in pass_keys for item in order.active_tickets()):
@@ -96,11 +100,17 @@ def judge_return(
             percents = {}
         elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
-    unpromised = {
-        number for each in (ticket, *together) for number in _unpromised(spec, order, each, by, rules)
-    }
+    unpromised: set[int] = set()
+    for named in (ticket, *together):
+        unpromised |= _unpromised(spec, order, named, by, rules)
     unpromised &= {item.number for item in items}
     return ReturnVerdict(by, items, percents, unpromised, refusal)
+
+
+def _with_groups_and_addons(order: Registration, tickets: Sequence[Ticket]) -> list[Ticket]:
+    """Return the items that end together with these tickets, each once."""
+    by_number = {item.number: item for each in tickets for item in order.returned_with(each)}
+    return list(by_number.values())
 
 
 def _refusal(
@@ -125,18 +135,16 @@ def _unpromised(
     """Return the numbers of the items that get no promised refund, such as tickets that were used."""
     if by is ReturnedBy.ORGANIZER:
         # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
-        return used_items(order, rules) | {
-            part.ticket_number for part in donated_funds(order, rules) if ticket is None
-        }
+        numbers = used_items(order, rules)
+        if ticket is None:
+            numbers |= {part.ticket_number for part in donated_funds(order, rules)}
+        return numbers
+    if not ticket or rules < Fix.UNIFORM_RETURNS.since:
+        return set()
     # A guest who is inside can still return an add-on whose time slot has not been checked in.
-    if (
-        ticket
-        and (not ticket.slot or is_attended(spec, order, ticket))
-        and is_confirmed_ticket(order, ticket)
-        and rules >= Fix.UNIFORM_RETURNS.since
-    ):
-        return used_items(order)
-    return set()
+    if ticket.slot and not is_attended(spec, order, ticket):
+        return set()
+    return used_items(order) if is_confirmed_ticket(order, ticket) else set()
 
 
 def is_confirmed_ticket(order: Registration, ticket: Ticket) -> bool:
@@ -161,8 +169,10 @@ def full_refund_for(spec: EventSpec, order: Registration, now_ms: int) -> FullRe
 
 def spared_donations(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
     """Return the numbers of the donations, which a refund of tickets leaves alone."""
-    donations = order.donations(with_ended=bool(order.account and order.account.keeps_donations))
-    return {item.number for item in donations if rules >= Fix.UNIFORM_RETURNS.since}
+    if rules < Fix.UNIFORM_RETURNS.since:
+        return set()
+    with_ended = bool(order.account and order.account.keeps_donations)
+    return {item.number for item in order.donations(with_ended=with_ended)}
 
 
 def kept_donations(event: Event, order: Registration) -> set[int]:
@@ -171,7 +181,9 @@ def kept_donations(event: Event, order: Registration) -> set[int]:
         return set()
     paid_minor = order.account.funds_minor(Pot.PRICE) - donated_minor(order)
     is_refunded = paid_minor < sum(item.price_minor for item in order.places() if item.has_place)
-    return {part.ticket_number for part in donated_funds(order) if is_refunded}
+    if not is_refunded:
+        return set()
+    return {part.ticket_number for part in donated_funds(order)}
 
 
 def donated_funds(order: Registration, rules: int = NEWEST_RULES) -> list[Funds]:

@@ -21,11 +21,12 @@ from veltrix.domain.orders.registration import Invoice
 
 
 class Correction(NamedTuple):
-    """An invoice to issue, for all charges except those of the ticket numbers in `other_tickets`."""
+    """An invoice that must be issued."""
 
     replaced: Invoice | None
     """The open invoice that the new one replaces, or None for an additional invoice."""
     other_tickets: set[int]
+    """The numbers of the tickets to leave out. The invoice lists all other charges of the order."""
 
 
 def corrections(event_id: str, invoices: Sequence[Invoice], charged: InvoiceCharges) -> list[Correction]:
@@ -37,22 +38,31 @@ def corrections(event_id: str, invoices: Sequence[Invoice], charged: InvoiceChar
     invoiced_numbers = tickets_on(invoices)
     added_lines = charged.without(invoiced_numbers).lines
     added_numbers = {number for line in added_lines for number in line.ticket_numbers}
+    all_numbers = invoiced_numbers | added_numbers
+    # Reduces invoice lines to their amounts, so that an invoice can be compared with the current charges.
     amounts = partial(
         amounts_of,
         events=dict.fromkeys(invoiced_numbers, event_id),
         by_rate={line.ticket_type for line in charged.lines},
     )
-    outdated, unpaid = list[Correction](), list[Correction]()
+    outdated: list[Correction] = []
+    unpaid: list[Correction] = []
     for invoice in invoices:
-        correction = Correction(invoice, (invoiced_numbers | added_numbers) - tickets_on([invoice]))
-        share = charged.without(correction.other_tickets)
-        if amounts(invoice.lines) != amounts(share.lines) or is_wrongly_marked_paid(
-            invoice, share.paid_minor
-        ):
+        correction = Correction(invoice, other_tickets=all_numbers - tickets_on([invoice]))
+        own_charges = charged.without(correction.other_tickets)
+        has_other_amounts = amounts(invoice.lines) != amounts(own_charges.lines)
+        if has_other_amounts or is_wrongly_marked_paid(invoice, own_charges.paid_minor):
             outdated.append(correction)
-        elif share.paid_minor < invoice.total_minor():
+        elif own_charges.paid_minor < invoice.total_minor():
             unpaid.append(correction)
     if not total_of(added_lines):
         return outdated
-    *others, extended = outdated or unpaid[-1:] or [Correction(None, invoiced_numbers)]
-    return [*others, Correction(extended.replaced, extended.other_tickets - added_numbers)]
+
+    # Choose the invoice that takes the added tickets, and no longer leave them out of it.
+    if outdated:
+        extended = outdated.pop()
+    elif unpaid:
+        extended = unpaid[-1]
+    else:
+        extended = Correction(replaced=None, other_tickets=invoiced_numbers)
+    return [*outdated, Correction(extended.replaced, extended.other_tickets - added_numbers)]

@@ -14,10 +14,10 @@ from veltrix.domain.events.event import EventSpec
 
 def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
     transfer = spec.payment.transfer if spec.payment else None
+    if transfer is None:
+        return False
     # `ends_days` is the organizer's cut-off for transfers, in days before the event.
-    if transfer is None or (
-        transfer.ends_days and not transfer.offered(spec.schedule_time_ms(now_ms), spec.planned_start_ms())
-    ):
+    if transfer.ends_days and not transfer.offered(spec.schedule_time_ms(now_ms), spec.planned_start_ms()):
         return False
     return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _must_arrive_ms(spec, now_ms)
 
@@ -27,12 +27,14 @@ def transfer_due_ms(spec: EventSpec, now_ms: int, regular_due_ms: int) -> int:
 
     A buyer who gets a seat at short notice, such as from the waitlist, has until the start.
     """
-    if not spec.transfers_in_time or (arrive_by_ms := _must_arrive_ms(spec, now_ms)) <= now_ms:
+    if not spec.transfers_in_time:
+        return regular_due_ms
+    arrive_by_ms = _must_arrive_ms(spec, now_ms)
+    if arrive_by_ms <= now_ms:
         return regular_due_ms
     can_arrive_in_time = now_ms + limits.TRANSFER_TAKES_MS <= arrive_by_ms
-    return min(
-        regular_due_ms, arrive_by_ms - limits.TRANSFER_DUE_LEAD_MS if can_arrive_in_time else arrive_by_ms
-    )
+    latest_due_ms = arrive_by_ms - limits.TRANSFER_DUE_LEAD_MS if can_arrive_in_time else arrive_by_ms
+    return min(regular_due_ms, latest_due_ms)
 
 
 def grace_end_ms(spec: EventSpec, due_ms: int) -> int:

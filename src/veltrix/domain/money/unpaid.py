@@ -90,12 +90,9 @@ def paid_capacity(spec: EventSpec) -> int:
         for ticket_type in spec.ticket_types
         if ticket_type.addon_to is None and ticket_type.may_cost and ticket_type.pools
     ]
-    return min(
-        sum(
-            capacities[key] for key in {choose(pools, key=capacities.__getitem__) for pools in pools_per_type}
-        )
-        for choose in (min, max)
-    )
+    smallest_pools = {min(pools, key=lambda key: capacities[key]) for pools in pools_per_type}
+    largest_pools = {max(pools, key=lambda key: capacities[key]) for pools in pools_per_type}
+    return min(sum(capacities[key] for key in smallest_pools), sum(capacities[key] for key in largest_pools))
 
 
 def mailbox_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
@@ -104,7 +101,7 @@ def mailbox_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
 
 def network_share(spec: EventSpec, limit: UnpaidLimit) -> int:
     """How many unpaid tickets a network may have before its further orders are provisional."""
-    return -(-paid_capacity(spec) * limit.network_percent // 100)
+    return -(-paid_capacity(spec) * limit.network_percent // 100)  # integer division that rounds up
 
 
 def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, provisional: bool) -> int:

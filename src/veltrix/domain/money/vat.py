@@ -1,9 +1,13 @@
 """Decides which VAT applies to a sold ticket, for reports, invoices, mails and the journal alike.
 
-A sold ticket normally has the current VAT of its ticket type, so that an organizer can correct a wrong rate.
-If a new rate is only for later sales, the event keeps the earlier version of the type in `VatHistory.kept`.
-The rates in a ticket's charge then identify the version that was sold. A correction changes the rates of such
-a sale, but not how its price is split among them.
+An organizer who changes a ticket type from 19 % to 7 % means one of two things:
+
+- A correction: 19 % was wrong, so the tickets already sold get 7 % too.
+- A change for later sales only. The event then keeps the earlier version of the type in `VatHistory.kept`,
+  and the rates recorded in a ticket's charge identify the version that was sold.
+
+A price may be split among several rates, such as admission and food. A correction changes the rates of an
+earlier sale, but not its split, which `VatHistory.splits` remembers.
 """
 
 from __future__ import annotations
@@ -23,7 +27,8 @@ from veltrix.domain.values import replace
 def type_as_sold(event: Event, ticket_type: TicketType, charged: Rates) -> TicketType:
     """Return the ticket type with the VAT that applies to a ticket which was charged at these rates."""
     history = event.vat
-    if not (history.kept or history.splits) or charged == rates_of(ticket_type):
+    has_earlier_versions = history.kept or history.splits
+    if not has_earlier_versions or charged == rates_of(ticket_type):
         return ticket_type
     kept = [version for version in history.kept if version.key == ticket_type.key]
     versions = _by_charged_rates(history, ticket_type.key, kept)
@@ -62,9 +67,9 @@ def with_corrected_rates(event: Event, account: Account) -> Account:
 def _corrected(event: Event, charge: TicketCharge) -> TicketCharge:
     ticket_type = event.spec.ticket_type(charge.ticket_type)
     rates = rates_of(type_as_sold(event, ticket_type, charge.rates)) if ticket_type else charge.rates
-    if rates == charge.rates or (
-        _is_price_change(charge.rates, rates) and charge.ticket_type not in event.vat.corrected
-    ):
+    if rates == charge.rates:
+        return charge
+    if _is_price_change(charge.rates, rates) and charge.ticket_type not in event.vat.corrected:
         return charge
     return replace(charge, rates=rates)
 
@@ -89,8 +94,10 @@ def history_after(
     history = event.vat
     kept = {(version.key, rates_of(version)): version for version in history.kept}
     for old_type in event.spec.ticket_types:
-        key, new_type = old_type.key, spec.ticket_type(old_type.key)
-        if new_type is None or (old_rates := rates_of(old_type)) == rates_of(new_type):
+        key = old_type.key
+        new_type = spec.ticket_type(key)
+        old_rates = rates_of(old_type)
+        if new_type is None or old_rates == rates_of(new_type):
             continue
         if _is_price_change(old_rates, rates_of(new_type)):
             if len(kept) < limits.KEPT_VAT_VERSIONS_MAX:
@@ -113,7 +120,8 @@ def _with_corrected_splits(history: VatHistory, old_type: TicketType, new_type: 
     A ticket was sold for €100 with €30 of food, and now costs €120. The corrected sale keeps its €30.
     """
     splits = [(rates, version) for rates, version in history.splits if version.key != new_type.key]
-    old_parts, new_parts = ([part.price_minor for part in each.tax_parts] for each in (old_type, new_type))
+    old_parts = [part.price_minor for part in old_type.tax_parts]
+    new_parts = [part.price_minor for part in new_type.tax_parts]
     corrects_split = old_parts != new_parts and old_type.price_minor == new_type.price_minor
     kept = [version for version in history.kept if version.key == new_type.key]
     for rates, sold in _by_charged_rates(history, new_type.key, [*kept, old_type]).items():

@@ -33,6 +33,8 @@ def group_start_indexes(spec: EventSpec, ticket_types: Iterable[str]) -> list[in
 
 def missing_members(spec: EventSpec, ticket_types: Iterable[str]) -> list[str]:
     """The ticket types of the items that would complete all groups."""
-    return [
-        key for key, count in Counter(ticket_types).items() for _ in range(-count % item_count(spec, key))
-    ]
+    missing: list[str] = []
+    for key, count in Counter(ticket_types).items():
+        missing_count = -count % item_count(spec, key)  # the distance to the next multiple of the group size
+        missing += [key] * missing_count
+    return missing

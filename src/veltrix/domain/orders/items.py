@@ -147,7 +147,9 @@ class Ticket(Struct):
     @property
     def party(self) -> int | str:
         """A key shared by people who come together: on one group ticket, or in one private slot."""
-        return self.slot if self.slot and self.smallest_group else self.part_of or self.number
+        if self.slot and self.smallest_group:  # only a private slot has a minimum group size
+            return self.slot
+        return self.part_of or self.number
 
     @property
     def covered_minor(self) -> int:
@@ -205,7 +207,9 @@ class Ticket(Struct):
     @property
     def overdue_since_ms(self) -> int | None:
         """The missed deadline of an add-on that is held for a grace period."""
-        return self.addon.missed_ms or None if self.addon and self.held_until_ms else None
+        if not self.addon or not self.held_until_ms:
+            return None
+        return self.addon.missed_ms or None
 
 
 def leading_numbers(items: Sequence[Ticket]) -> list[int]:

@@ -52,7 +52,8 @@ class Replica:
         self.directory = files[LOG].path.parent
         self.storage = files[LOG].storage
         # All distinct storages, with the command log's storage last.
-        self.storages = [*{file.storage for file in files.values()} - {self.storage}, self.storage]
+        other_storages = {file.storage for file in files.values()} - {self.storage}
+        self.storages = [*other_storages, self.storage]
         version = installed_version()
         # Accept the tested Litestream `VERSION`, later 0.5 releases, and one older release whose defects the
         # module `legacy` works around.
@@ -71,7 +72,8 @@ class Replica:
 
     def sessions(self) -> list[Session]:
         """Return the complete sessions, oldest first. `Session()` stands for the files of release 0.9.0."""
-        return ([Session()] if self.storage.names(LOG) else []) + complete_sessions(self.storage)
+        legacy_sessions = [Session()] if self.storage.names(LOG) else []
+        return legacy_sessions + complete_sessions(self.storage)
 
     def log_id(self) -> str:
         """Return a short hash of the command log's id, which identifies this installation."""
@@ -84,11 +86,10 @@ class Replica:
         if not sessions:
             return
         # Release 0.9.0 stored no log id. Its replica counts as ours if the local log has a manifest.
-        if sessions[-1].log != self.log_id() and (
-            sessions[-1].log or not read_manifest(self.files[LOG].path)
-        ):
+        newest = sessions[-1]
+        if newest.log != self.log_id() and (newest.log or not read_manifest(self.files[LOG].path)):
             raise Mismatch("replica.url has a replica of other data; choose an empty destination")
-        if sessions[-1] <= claim.session:
+        if newest <= claim.session:
             return
         successors = {session.generation: session for session in sessions if session > claim.session}
         # Each marker file holds the time up to which that successor has its predecessor's data.

@@ -32,10 +32,13 @@ def expire(replica: Replica, running: Session) -> None:
     """
     sessions = replica.sessions()
     cutoff_s = time.time() - replica.retention_s
-    if sessions[-1:] != [running]:
+    is_newest = sessions and sessions[-1] == running
+    if not is_newest:
         return
-    if sessions_before_cutoff := [session for session in sessions if session.started_ms < cutoff_s * 1000]:
-        sessions = sessions[sessions.index(sessions_before_cutoff[-1]) :]
+    sessions_before_cutoff = [session for session in sessions if session.started_ms < cutoff_s * 1000]
+    if sessions_before_cutoff:
+        oldest_needed = sessions_before_cutoff[-1]
+        sessions = sessions[sessions.index(oldest_needed) :]
         _expire_database_files(replica.litestream(sessions[0]), cutoff_s)
     # Markers must go before their data, or a restore could choose a half-deleted session. Restores read the
     # markers of the last storage, and a marker's name sorts after its folder's, so both loops run backwards.
@@ -59,14 +62,15 @@ def _expire_database_files(litestream: Litestream, cutoff_s: float) -> None:
     for name, database in litestream.files.items():
         uploads = litestream.uploads(name)
         snapshots = (upload for upload in uploads if upload.level == SNAPSHOT_LEVEL)
-        if snapshot := max(
-            (upload for upload in snapshots if upload.created.timestamp() < cutoff_s), default=None
-        ):
-            for upload in uploads - {snapshot}:
-                if upload.last_txid < snapshot.last_txid or (
-                    upload.last_txid == snapshot.last_txid and upload.level
-                ):
-                    database.storage.remove(database.path_of(upload))
+        old_snapshots = [upload for upload in snapshots if upload.created.timestamp() < cutoff_s]
+        if not old_snapshots:
+            continue
+        snapshot = max(old_snapshots)
+        for upload in uploads - {snapshot}:
+            ends_earlier = upload.last_txid < snapshot.last_txid
+            is_merged_up_to_snapshot = upload.last_txid == snapshot.last_txid and upload.level
+            if ends_earlier or is_merged_up_to_snapshot:
+                database.storage.remove(database.path_of(upload))
 
 
 def _expire_user_files(replica: Replica, cutoff_s: float) -> None:

@@ -56,7 +56,8 @@ class Storage(ABC):
         return {"url": f"{base.rstrip('/')}/{path}{separator}{query}", **self._login}
 
     def read(self, path: str, offset: int = 0) -> bytes:
-        self.download(path, content := BytesIO(), offset)
+        content = BytesIO()
+        self.download(path, content, offset)
         return content.getvalue()
 
     def close(self) -> None:
@@ -171,10 +172,14 @@ class SftpStorage(Storage):
                 is_folder = stat.S_ISDIR(client.lstat(target).st_mode)
             except FileNotFoundError:
                 return
-        for name in self.names(path) if is_folder else ():
-            self.remove(f"{path}/{name}")
+        if is_folder:
+            for name in self.names(path):
+                self.remove(f"{path}/{name}")
         with self._request(path) as (client, target):
-            (client.rmdir if is_folder else client.remove)(target)
+            if is_folder:
+                client.rmdir(target)
+            else:
+                client.remove(target)
 
     @contextmanager
     def _request(self, path: str) -> Iterator[tuple[SFTPClient, str]]:
@@ -290,7 +295,10 @@ def s3_options(url: str) -> dict[str, str]:
     """The bucket and the query parameters of an `s3://` URL, as Litestream understands them."""
     parts = urlsplit(url)
     provider = _BUCKET_AT_PROVIDER.fullmatch(parts.netloc)
-    options = (provider.groupdict() if provider else {"bucket": parts.netloc}) | dict(parse_qsl(parts.query))
-    if (endpoint := options.get("endpoint")) and "://" not in endpoint:
-        options["endpoint"] = f"{'http' if _LOCAL_ENDPOINT.match(endpoint) else 'https'}://{endpoint}"
+    host_options = provider.groupdict() if provider else {"bucket": parts.netloc}
+    options = host_options | dict(parse_qsl(parts.query))
+    endpoint = options.get("endpoint")
+    if endpoint and "://" not in endpoint:
+        scheme = "http" if _LOCAL_ENDPOINT.match(endpoint) else "https"
+        options["endpoint"] = f"{scheme}://{endpoint}"
     return {name: value for name, value in options.items() if value}

@@ -27,31 +27,31 @@ from veltrix.ports.notification.notice_partitions import (
 
 def set_aside(path: Path) -> None:
     """Rename a database and its WAL, so that another can take its place."""
+    # The first free name of ".replaced", ".replaced1", ".replaced2" and so on.
     names = (f"{path.name}.replaced{number or ''}" for number in count())
     name = next(name for name in names if not path.with_name(name).exists())
     for suffix in ("-shm", "-wal", ""):
-        if (file := path.with_name(path.name + suffix)).exists():
+        file = path.with_name(path.name + suffix)
+        if file.exists():
             file.rename(path.with_name(name + suffix))
 
 
 def is_ledger_ahead(directory: Path) -> bool:
     """Return whether the ledger has results of commands that are missing from the log."""
-    if (identity := single_row(directory / "log.db", "identity")) is None:
+    identity = single_row(directory / "log.db", "identity")
+    if identity is None:
         return False
     # The topic id identifies this log. A log that replaced a lost one has a higher generation and offsets.
     topic_id, _, generation = identity
     heads_query = "SELECT partition, next_offset, topic_id FROM partitions"
-    for partition, next_offset, ledger_topic_id in query_file(
-        directory / "ledger.db", schema.KIND, "partitions", heads_query
-    ):
+    heads = query_file(directory / "ledger.db", schema.KIND, "partitions", heads_query)
+    for partition, next_offset, ledger_topic_id in heads:
         last_decided = next_offset - first_offset(generation) - 1
+        if ledger_topic_id != topic_id or last_decided < 0:
+            continue
         # A record's id has the partition in its high bits, and the offset in its low 48 bits.
         query = f"SELECT 1 FROM records WHERE id = {partition << 48 | last_decided}"
-        if (
-            ledger_topic_id == topic_id
-            and last_decided >= 0
-            and not query_file(directory / "log.db", log.KIND, "records", query)
-        ):
+        if not query_file(directory / "log.db", log.KIND, "records", query):
             return True
     return False
 

@@ -34,7 +34,10 @@ def stamp_all(directory: Path) -> None:
     number = _valid_stamps(directory).start + 2
     now_ms = int(time.time() * 1000)
     # The log gets the odd number first, and the new even stamp last.
-    for name, value in (("log.db", number - 1), *((name, number) for name in (*_COMPARED, "log.db"))):
+    writes = [("log.db", number - 1)]
+    writes += [(name, number) for name in _COMPARED]
+    writes.append(("log.db", number))
+    for name, value in writes:
         path = directory / name
         stamp = Stamp(value, now_ms)
         try:
