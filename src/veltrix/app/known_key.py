@@ -27,9 +27,9 @@ def master_key_may_match(directory: Path, master_key: bytes) -> bool:
     if not secrets and not members:
         return True
     # "outreach" and "links" are the fixed labels from which the two keys are derived.
-    return _decrypts_any(derive(master_key, "outreach"), secrets) or _decrypts_any(
-        members_key(derive(master_key, "links")), members
-    )
+    if _decrypts_any(derive(master_key, "outreach"), secrets):
+        return True
+    return _decrypts_any(members_key(derive(master_key, "links")), members)
 
 
 def _decrypts_any(key: bytes, rows: list[tuple[Any, ...]]) -> bool:

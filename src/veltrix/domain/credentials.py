@@ -102,7 +102,8 @@ class Receipt(NamedTuple):
 
 def _encode_expiry(until_h: int, *, by_contact: bool) -> bytes:
     """Encode an offer's expiry time and its `by_contact` flag."""
-    return (until_h + by_contact * _BY_CONTACT_BIT).to_bytes(4, "big")
+    flag = _BY_CONTACT_BIT if by_contact else 0
+    return (until_h + flag).to_bytes(4, "big")
 
 
 def _spread_steps() -> Iterator[tuple[int, int]]:

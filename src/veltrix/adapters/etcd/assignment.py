@@ -50,9 +50,10 @@ def plan_assignment(
     share = _shares(members, owned_counts)
     planned_counts = dict(owned_counts)
     to_acquire = []
-    for partition in sorted(
-        frozenset().union(*(member.wanted_partitions for member in members.values())) - owners.keys()
-    ):
+    wanted_partitions: set[int] = set()
+    for member in members.values():
+        wanted_partitions |= member.wanted_partitions
+    for partition in sorted(wanted_partitions - owners.keys()):
         candidates = [name for name, member in members.items() if partition in member.wanted_partitions]
         chosen = min(
             candidates,

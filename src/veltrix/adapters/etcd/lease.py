@@ -64,7 +64,10 @@ class Lease:
     def _run(self) -> None:
         while not self._closing.is_set():
             try:
-                self._grant() if not self.lease_id else self._renew()
+                if self.lease_id:
+                    self._renew()
+                else:
+                    self._grant()
                 wait_s = self._ttl_s / _RENEWALS_PER_TTL
             except LeaseGone:
                 lease_id, self.lease_id, self.deadline_s = self.lease_id, 0, 0.0

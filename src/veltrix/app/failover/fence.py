@@ -1,8 +1,9 @@
-"""The fence, which answers Patroni's `pre_promote` hook.
+"""The fence, which holds back the promotion of a PostgreSQL standby if that might lose commits.
 
-After an early release of the leader key, the old primary may still run. It needs a standby for each commit,
-so a candidate may promote once the other standby streams from the candidate and has nothing that the
-candidate lacks.
+Patroni, the failover manager, asks the fence through its `pre_promote` hook. After `watcher.py` has deleted
+the leader key early, the old primary may still run. That primary needs a standby for each commit, so a
+candidate may promote once the other standby streams from the candidate and has nothing that the candidate
+lacks.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""A standby's measure of how long the primary has been silent."""
+"""Measures on a PostgreSQL standby how long the primary has been silent.
+
+The standby's watcher (`watcher.py`) uses the result to vote for an early failover. A term identifies one
+tenure of a primary, and a timeline is PostgreSQL's counter of promotions.
+"""
 
 from __future__ import annotations
 

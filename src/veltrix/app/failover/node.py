@@ -1,4 +1,7 @@
-"""The node on which a watcher runs. The watcher takes all its settings from this node's Patroni."""
+"""The PostgreSQL node on which the watcher and the fence of early failover run (`watcher.py`, `fence.py`).
+
+All addresses and credentials come from the configuration of the node's Patroni, the failover manager.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""What etcd holds about a Patroni cluster: Patroni's own keys, and those of early failover."""
+"""A snapshot of what etcd holds about a PostgreSQL cluster, on which `decisions.py` decides about failover.
+
+Patroni, the failover manager, writes most of the keys, and the structs here mirror its JSON. Early failover
+adds a few keys of its own; `keys.py` describes them.
+"""
 
 from __future__ import annotations
 

@@ -75,8 +75,16 @@ async def _run(parent_fd: int) -> None:
         notices = await SqliteNotices.open(config.data.directory / "notices.db", clock=clock)
         stack.push_async_callback(notices.close)
         ports = NoticePorts(
-            *(notices, ledger, feed, vault, remote("documents"), remote("notification_settings"), channel),
-            *(clock, entropy, signer_of(config)),
+            notices=notices,
+            queries=ledger,
+            feed=feed,
+            vault=vault,
+            documents=remote("documents"),
+            notification_settings=remote("notification_settings"),
+            channel=channel,
+            clock=clock,
+            entropy=entropy,
+            signer=signer_of(config),
         )
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
         service = build_notification_service(

@@ -42,7 +42,9 @@ async def _replicating(directory: Path, replica: Replica | None) -> AsyncIterato
         Status.delete(directory)
         yield
         return
-    loop, task, last_error = asyncio.get_running_loop(), asyncio.current_task(), ""
+    loop = asyncio.get_running_loop()
+    task = asyncio.current_task()
+    last_error = ""
     assert task is not None, "this is a coroutine"
     replicator = Replicator(replica, lambda: loop.call_soon_threadsafe(task.cancel))
 

@@ -19,11 +19,12 @@ def split_proportionally(
     for key, weight in weights.items():
         weight_so_far += weight
         # Round the cumulative share to the nearest coin, halves up, so that rounding errors do not add up.
-        coins = (2 * amount_minor * weight_so_far + total_weight * coin_minor) // (
-            2 * total_weight * coin_minor
-        )
+        dividend = amount_minor * weight_so_far
+        divisor = total_weight * coin_minor
+        coins = (2 * dividend + divisor) // (2 * divisor)
         up_to_minor = amount_minor if weight_so_far == total_weight else min(amount_minor, coins * coin_minor)
-        parts[key], minor_so_far = up_to_minor - minor_so_far, up_to_minor
+        parts[key] = up_to_minor - minor_so_far
+        minor_so_far = up_to_minor
     return parts
 
 

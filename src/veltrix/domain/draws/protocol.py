@@ -112,7 +112,8 @@ def list_hash(file: bytes) -> str:
 def round_after(closed_ms: int) -> int:
     """The round that decides a list fixed at `closed_ms`: the first that is at least 30 s later."""
     since_genesis_ms = max(0, closed_ms + ROUND_DELAY_MS - QUICKNET.genesis_ms)
-    return -(-since_genesis_ms // QUICKNET.period_ms) + 1
+    periods = -(-since_genesis_ms // QUICKNET.period_ms)  # integer division that rounds up
+    return periods + 1
 
 
 def deciding_round(fixed_ms: int, latest_round: int) -> int:

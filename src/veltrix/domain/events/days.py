@@ -50,7 +50,8 @@ def admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
 
     Windows never overlap: if Friday ends at 02:00 on Saturday, Saturday's check-in opens only then.
     """
-    opens, closes = [], []
+    opens: list[int] = []
+    closes: list[int] = []
     for day in days:
         start_date = date.fromisoformat(day.starts_local[:10])
         # The cap avoids an overflow at the end of the year 9999.
@@ -58,6 +59,7 @@ def admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
         early_ms = day.planned_start_ms(zone) - limits.DAY_ADMISSION_LEAD_H * _HOUR_MS
         opens.append(min(instant_ms(f"{start_date}T00:00", zone), early_ms))
         closes.append(max(instant_ms(f"{next_date}T00:00", zone), day.planned_end_ms(zone)))
+    # Remove the overlap between each day's window and the next.
     for index, day in enumerate(days[:-1]):
         opens[index + 1] = max(opens[index + 1], day.planned_end_ms(zone))
         closes[index] = min(closes[index], opens[index + 1])

@@ -50,7 +50,7 @@ def is_cancelled_midway(event: Event) -> bool:
     """Whether the event was cancelled after at least one of its days was over."""
     if event.status is not EventStatus.CANCELLED:
         return False
-    cancelled_ms = event.changed_ms
+    cancelled_ms = event.changed_ms  # the cancellation is the last change of an event
     return event.spec.coming_days(cancelled_ms) != event.spec.scheduled_days()
 
 

@@ -7,6 +7,7 @@ its key, so old copies of keys must not remain in the WAL.
 from __future__ import annotations
 
 import os
+import sqlite3
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Final
@@ -34,14 +35,16 @@ class Checkpoints:
 
     def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
         self._files = litestream.files
+
         # Open two connections per database, so that one can checkpoint while the other holds the write lock.
-        self._readers, self._writers = (
-            {
+        def connect_to_all() -> dict[str, sqlite3.Connection]:
+            return {
                 name: stack.enter_context(closing(connect_existing(file.path)))
                 for name, file in self._files.items()
             }
-            for _ in range(2)
-        )
+
+        self._readers = connect_to_all()
+        self._writers = connect_to_all()
         for name in self._files:
             self._prepare(name)
 

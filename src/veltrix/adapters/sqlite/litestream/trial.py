@@ -22,9 +22,10 @@ def run_trial_restore(litestream: Litestream, transactions: Mapping[str, int]) -
     Each file gets two attempts, because a concurrent compaction can remove uploads.
     """
     for name in list(transactions):
-        if _restore_error(litestream, name, transactions[name]) and (
-            error := _restore_error(litestream, name, transactions[name])
-        ):
+        error = _restore_error(litestream, name, transactions[name])
+        if error:
+            error = _restore_error(litestream, name, transactions[name])
+        if error:
             return f"{name}: {error}"
     return ""
 
