@@ -112,7 +112,9 @@ class PaymentListOperations:
             for registration, personal_data in zip(registrations, decrypted, strict=True)
         }
         rows = []
-        for movement in (movement for movement in page if movement.registration in details_by_registration):
+        for movement in page:
+            if movement.registration not in details_by_registration:
+                continue
             registration, contact, statement = details_by_registration[movement.registration]
             # If the ticket was transferred since, name the earlier holder whose money this is.
             payers = await previous_holders(self._queries, self._vault, key, registration, movement.payers)
@@ -156,7 +158,8 @@ class PaymentListOperations:
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:
         """Return the movements that the order rows lack: chargebacks, and refunds that were returned."""
-        movements, sent_ms_by_refund = dict[tuple[int, EntryKind], Movement](), dict[str, int]()
+        movements: dict[tuple[int, EntryKind], Movement] = {}  # by sequence number and kind
+        sent_ms_by_refund: dict[str, int] = {}
         for journal_row in await self._refunds_and_chargebacks(event):
             entry = journal_row.row
             assert isinstance(entry, Entry), "only entries move money"
@@ -165,9 +168,9 @@ class PaymentListOperations:
             elif entry.kind in CHARGEBACK_KINDS or entry.refund:
                 # One movement may be booked as several entries with the same sequence number. Sum them.
                 subtotal = movements.get((journal_row.seq, entry.kind))
-                amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor + (
-                    subtotal.amount_minor if subtotal else 0
-                )
+                amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor
+                if subtotal:
+                    amount_minor += subtotal.amount_minor
                 movements[journal_row.seq, entry.kind] = Movement(
                     journal_row.registration, entry.source, amount_minor, journal_row.at_ms, reference="",
                     id=entry.refund or entry.payment, day="", payers=(entry.payer,), kind=entry.kind,

@@ -67,20 +67,16 @@ class PaymentData(PersonalDataStore):
             for payment in _payments(event_data)
             if _has_manual_reference(payment)
         ]
-        references += [
-            KeptReference(registration.id, registration.external_ref)
-            for event_data in subject.events
-            for registration in event_data.own_registrations
-            if registration.external_ref
-            and all(
-                payment.reference != registration.external_ref
-                for payment in statement_of(event_data.cached_event.event, registration).arrivals
-            )
-        ]
+        for event_data in subject.events:
+            for registration in event_data.own_registrations:
+                if not registration.external_ref:
+                    continue
+                received = statement_of(event_data.cached_event.event, registration).arrivals
+                if all(payment.reference != registration.external_ref for payment in received):
+                    references.append(KeptReference(registration.id, registration.external_ref))
         erased.kept_references = list(dict.fromkeys(references)) or UNSET
-        erased.not_returned = [
-            refund for event_data in subject.events for refund in event_data.refunds_due()
-        ] or UNSET
+        refunds_due = [refund for event_data in subject.events for refund in event_data.refunds_due()]
+        erased.not_returned = refunds_due or UNSET
 
 
 class BankAccountData(PersonalDataStore):
@@ -135,12 +131,13 @@ class BankAccountData(PersonalDataStore):
             for registration in event_data.registrations
             for holder_version in event_data.holder_versions(registration)
         ]
-        return [
-            _exported_account(origin, account)
-            for entered, paid_from in await self._accounts.legacy_accounts(subject.organizer, holders)
-            for origin, account in ((AccountOrigin.PAYMENT, paid_from), (AccountOrigin.ENTERED, entered))
-            if account is not None
-        ]
+        accounts = []
+        for entered, paid_from in await self._accounts.legacy_accounts(subject.organizer, holders):
+            if paid_from is not None:
+                accounts.append(_exported_account(AccountOrigin.PAYMENT, paid_from))
+            if entered is not None:
+                accounts.append(_exported_account(AccountOrigin.ENTERED, entered))
+        return accounts
 
     async def _accounts_in_refund_files(self, subject: DataSubject) -> list[BankAccount]:
         """Return the person's accounts in the files of refund transfers that were prepared for the bank."""
@@ -205,7 +202,9 @@ class UnmatchedPaymentData(PersonalDataStore):
         """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
         key_ids = sorted({key for event_data in subject.events for key in event_data.keys})
-        for record, payer in await self._unmatched_payments.with_payers(subject.organizer) if ibans else ():
+        if not ibans:
+            return
+        for record, payer in await self._unmatched_payments.with_payers(subject.organizer):
             if _normalize_iban(payer.account) in ibans:
                 await self._unmatched_payments.add_encryption_key(record, key_ids)
 
@@ -240,13 +239,14 @@ class UnaccountedPaymentData(PersonalDataStore):
     async def _find(self, subject: DataSubject) -> list[tuple[Record[Unaccounted], KnownPayment]]:
         # A link does not prove that its user owns the address, so nothing is looked up for it.
         emails = [] if subject.by_link or not subject.email else [subject.email, *subject.earlier_emails]
-        return [
-            (record, provider_payment)
-            for record in await self._store.all_current(subject.organizer)
-            if (provider_payment := record.value.listed)
-            and provider_payment.payer_email
-            and any(same_email(provider_payment.payer_email, email) for email in emails)
-        ]
+        payments = []
+        for record in await self._store.all_current(subject.organizer):
+            provider_payment = record.value.listed
+            if provider_payment is None or not provider_payment.payer_email:
+                continue
+            if any(same_email(provider_payment.payer_email, email) for email in emails):
+                payments.append((record, provider_payment))
+        return payments
 
 
 def _payments(event_data: SubjectEventData) -> Iterator[KeptPayment]:

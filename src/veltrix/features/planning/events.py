@@ -73,10 +73,12 @@ def arrival_pattern(times_ms: list[int]) -> Arrival | None:
     if not times_ms:
         return None
     times_ms = sorted(times_ms)
-    hour_index_ranges = (
-        (first, bisect_right(times_ms, time_ms + _HOUR_MS)) for first, time_ms in enumerate(times_ms)
+    # The hour that begins with each time, as a range of indexes into `times_ms`.
+    hours = (
+        range(index, bisect_right(times_ms, time_ms + _HOUR_MS)) for index, time_ms in enumerate(times_ms)
     )
-    first, end = max(hour_index_ranges, key=lambda hour: hour[1] - hour[0])
+    busiest_hour = max(hours, key=len)
+    first, end = busiest_hour.start, busiest_hour.stop
     start_ms = times_ms[first]
     span_ms = times_ms[end - 1] - times_ms[first]
     if not span_ms:
@@ -84,5 +86,6 @@ def arrival_pattern(times_ms: list[int]) -> Arrival | None:
     periods = min(_PERIODS_MAX, math.ceil(span_ms / 1000))
     weights = [0.0] * periods
     for time_ms in times_ms[first:end]:
-        weights[min(periods - 1, (time_ms - start_ms) * periods // span_ms)] += 1
+        period = (time_ms - start_ms) * periods // span_ms
+        weights[min(period, periods - 1)] += 1  # the last time ends the last period
     return Arrival(span_ms / 1000, tuple(weights))

@@ -144,12 +144,10 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     handshake = {Tls.NONE: Cost(), Tls.ECDSA: costs.ecdsa_handshake, Tls.RSA: costs.rsa_handshake}[setup.tls]
     # Each HTTP process renders and caches the forms of each paid event once (`costs.renderings`). All
     # visitors share that cost. A small crowd requests only some of the forms, which caps each share.
-    form_cache_count = (
-        0 if situation.payment is Payment.FREE else situation.events * max(1, setup.http_processes)
-    )
-    first_visit_cost = handshake + public(costs.renderings) * min(
-        form_cache_count / situation.people, 1 / _PEOPLE_FOR_ALL_FORMS
-    )
+    paid_events = 0 if situation.payment is Payment.FREE else situation.events
+    form_cache_count = paid_events * max(1, setup.http_processes)
+    rendering_share = min(form_cache_count / situation.people, 1 / _PEOPLE_FOR_ALL_FORMS)
+    first_visit_cost = handshake + public(costs.renderings) * rendering_share
     # The measured cost of orders includes one batch commit. Each further partition needs a batch of its own.
     batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_PER_BATCH)
     reload = public(costs.reload)
@@ -186,12 +184,13 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
     deciding_s = cost.decider_s if setup.http_processes else cost.server_s
     database_s = cost.database_s if setup.is_cluster else 0.0
     partitions = min(events, setup.partitions)
+    # Events are spread over partitions, which work in parallel. The limit is either the decider with the
+    # most partitions, or a single partition, which also waits for its database commits.
+    busiest_decider_s = deciding_s * math.ceil(partitions / setup.deciders)
+    single_partition_s = deciding_s + database_s
     return {
         Resource.HTTP: http_s / setup.http_processes if setup.http_processes else 0.0,
-        # Events are spread over partitions, which work in parallel. The limit is either the decider with the
-        # most partitions, or a single partition, which also waits for its database commits.
-        Resource.DECIDER: max(deciding_s * math.ceil(partitions / setup.deciders), deciding_s + database_s)
-        / partitions,
+        Resource.DECIDER: max(busiest_decider_s, single_partition_s) / partitions,
         Resource.DATABASE: database_s / setup.database_cores,
         Resource.CORES: (server_s + cost.proxy_s + generator_s) / cores,
         Resource.TLS: cost.proxy_s / cores,
@@ -228,7 +227,10 @@ class _Queue:
 
     def first(self, blocked: set[Request]) -> Group | None:
         heads = [lane[0] for request, lane in self._lanes.items() if lane and request not in blocked]
-        return min(heads)[1] if heads else None
+        if not heads:
+            return None
+        _, group = min(heads)
+        return group
 
     def remove(self, request: Request, people: float) -> None:
         """Take people from the first group with this request."""
@@ -339,9 +341,12 @@ class _Run:
         outcome.peak = people * self._situation.arrival.share_by(0)
         outcome.waiting.append(outcome.peak)
         ticks = queued_ticks = 0
-        total_load, load_while_queued = dict.fromkeys(Resource, 0.0), dict.fromkeys(Resource, 0.0)
+        total_load = dict.fromkeys(Resource, 0.0)
+        load_while_queued = dict.fromkeys(Resource, 0.0)
+        # Run until everybody is served, and then to the end of the current step.
         while self._arrived < people or self._queue or self._typing or ticks % self._ticks_per_step:
-            self._start_s, ticks = ticks * tick_s, ticks + 1
+            self._start_s = ticks * tick_s
+            ticks += 1
             self._enqueue(ticks * tick_s)
             used = self._serve()
             _spend(total_load, used, 1)
@@ -352,8 +357,11 @@ class _Run:
             outcome.peak = max(outcome.peak, waiting)
             if not ticks % self._ticks_per_step:
                 outcome.waiting.append(waiting)
-        outcome.has_queue, end_s = queued_ticks > 0, ticks * tick_s
-        spent, spent_s = (load_while_queued, queued_ticks * tick_s) if queued_ticks else (total_load, end_s)
+        outcome.has_queue = queued_ticks > 0
+        if outcome.has_queue:
+            spent, spent_s = load_while_queued, queued_ticks * tick_s
+        else:
+            spent, spent_s = total_load, ticks * tick_s
         outcome.busy = {resource: spent[resource] / spent_s for resource in Resource}
         outcome.paid_s, outcome.late_payments = self._payments.done_s, self._payments.late
         outcome.mailed_s, outcome.late_mails = self._mails.done_s, self._mails.late
@@ -447,7 +455,8 @@ class _Run:
             self._record_answer(group, now_s)
         elif request is not Request.LAST_RELOAD:
             # All remaining requests tell the visitor that the event is sold out.
-            self._people_in_form -= people if request is Request.REFUSED_ORDER else 0
+            if request is Request.REFUSED_ORDER:
+                self._people_in_form -= people
             self._record_answer(group, now_s)
             reloading_people = people if request is Request.SOLD_OUT_RELOAD else people * reloads
             self._queue_request(Request.LAST_RELOAD, reloading_people, due_s)

@@ -135,13 +135,12 @@ class PlanOperations:
         if "within_s" in query:
             raise invalid_query("like", "two_arrivals")
         reference_event_id = query["like"]
-        view = (
-            await self._queries.event(reference_event_id)
-            if is_id(EVENT, reference_event_id) and key.can_access_event(reference_event_id)
-            else None
-        )
+        view = None
+        if is_id(EVENT, reference_event_id) and key.can_access_event(reference_event_id):
+            view = await self._queries.event(reference_event_id)
         is_own = view is not None and view.event.organizer == key.organizer
-        if not is_own or (arrival := await load_arrival_pattern(self._queries, reference_event_id)) is None:
+        arrival = await load_arrival_pattern(self._queries, reference_event_id) if is_own else None
+        if arrival is None:
             raise invalid_query("like", "no_arrivals")
         return arrival
 
@@ -149,11 +148,7 @@ class PlanOperations:
 def _parse_integer_param(query: Mapping[str, str], param: QueryParam) -> int:
     minimum, maximum = param.schema["minimum"], param.schema["maximum"]
     text = query.get(param.name, str(param.schema["default"]))
-    if not (
-        text.isascii()
-        and text.isdigit()
-        and len(text) <= len(str(maximum))
-        and minimum <= int(text) <= maximum
-    ):
+    is_short_number = text.isascii() and text.isdigit() and len(text) <= len(str(maximum))
+    if not (is_short_number and minimum <= int(text) <= maximum):
         raise invalid_query(param.name, "out_of_range", expected=f"{minimum} to {maximum}")
     return int(text)

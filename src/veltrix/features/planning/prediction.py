@@ -146,9 +146,8 @@ def with_cores(setup: Setup, cores: int) -> Setup:
 
 def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
     """Whether the setup differs from the measured one. Clusters always do: they are never calibrated."""
-    return setup.is_cluster or (setup.cores, setup.http_processes) != (
-        measured.cores,
-        measured.http_processes,
+    return (
+        setup.is_cluster or setup.cores != measured.cores or setup.http_processes != measured.http_processes
     )
 
 
@@ -172,8 +171,10 @@ def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
     elif any(_turned_away(run, setup) or run.total_wait_s > limits.PLAN_SLOW_S for run in outcomes):
         verdict = Verdict.SLOW
     # Report the overload of the likely run, else of the slow run, else of the fast run.
-    trouble = troubles[1] or troubles[2] or troubles[0]
-    return _Runs(fast, likely, slow, Range(min(memory), memory[1], max(memory)), verdict, trouble)
+    fast_trouble, likely_trouble, slow_trouble = troubles
+    trouble = likely_trouble or slow_trouble or fast_trouble
+    _, likely_memory, _ = memory
+    return _Runs(fast, likely, slow, Range(min(memory), likely_memory, max(memory)), verdict, trouble)
 
 
 def _range(fast_s: float, likely_s: float, slow_s: float) -> Range:
@@ -183,10 +184,8 @@ def _range(fast_s: float, likely_s: float, slow_s: float) -> Range:
 def _is_wide(time_s: Range | None) -> bool:
     if time_s is None:
         return False
-    return (
-        max(time_s.high - time_s.likely, time_s.likely - time_s.low)
-        > _WIDE_RANGE_THRESHOLD * time_s.likely + _NOTICEABLE_S
-    )
+    deviation_s = max(time_s.high - time_s.likely, time_s.likely - time_s.low)
+    return deviation_s > _WIDE_RANGE_THRESHOLD * time_s.likely + _NOTICEABLE_S
 
 
 def _optional_range(fast_s: float | None, likely_s: float | None, slow_s: float | None) -> Range | None:
@@ -211,7 +210,8 @@ def _turned_away(outcome: Outcome, setup: Setup) -> int:
 
 
 def _idle_bytes(setup: Setup, costs: Costs) -> int:
-    return (setup.http_processes + setup.deciders + setup.has_notice_process) * costs.process_bytes
+    notice_processes = 1 if setup.has_notice_process else 0
+    return (setup.http_processes + setup.deciders + notice_processes) * costs.process_bytes
 
 
 def _memory_bytes(outcome: Outcome, setup: Setup, costs: Costs) -> float:
@@ -271,12 +271,10 @@ def _suggest_changes(
             after_s = alternative.likely.mailed_s or 0.0
             min_gain_s = _MIN_MAIL_GAIN_S
         # The remedy and paying later need not shorten the wait for an answer, so they need no minimum gain.
-        helps = kind in (remedy, ChangeKind.PAY_LATER) or before_s - after_s >= max(
-            min_gain_s, _MIN_GAIN_SHARE * before_s
-        )
-        if alternative.verdict.rank < baseline.verdict.rank or (
-            helps and alternative.verdict is baseline.verdict
-        ):
+        saves_time = before_s - after_s >= max(min_gain_s, _MIN_GAIN_SHARE * before_s)
+        helps = saves_time or kind in (remedy, ChangeKind.PAY_LATER)
+        improves_verdict = alternative.verdict.rank < baseline.verdict.rank
+        if improves_verdict or (helps and alternative.verdict is baseline.verdict):
             processes = changed_setup.http_processes if kind is ChangeKind.CORES else None
             changes.append(
                 Change(
@@ -317,11 +315,9 @@ def _with_draw(
     if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):
         return None
     alternative = _run(replace(_as_draw_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
-    return (
-        WithDraw(alternative.verdict, alternative.likely.longest_wait_s)
-        if alternative.verdict.rank <= baseline.verdict.rank
-        else None
-    )
+    if alternative.verdict.rank > baseline.verdict.rank:
+        return None
+    return WithDraw(alternative.verdict, alternative.likely.longest_wait_s)
 
 
 def _alternatives(
@@ -331,16 +327,16 @@ def _alternatives(
     if baseline.memory_bytes.high > setup.memory_bytes:
         enough = math.ceil(baseline.memory_bytes.high / _GIB) * _GIB
         yield ChangeKind.MEMORY, enough, replace(setup, memory_bytes=enough)
-    if baseline.slow.late_payments or baseline.slow.waits_s[WaitKind.PAYMENT] > max(
-        limits.PLAN_SLOW_S, baseline.slow.longest_wait_s
-    ):
+    payment_wait_s = baseline.slow.waits_s[WaitKind.PAYMENT]
+    if baseline.slow.late_payments or payment_wait_s > max(limits.PLAN_SLOW_S, baseline.slow.longest_wait_s):
         yield ChangeKind.PAY_LATER, None, setup
     if setup.mails_per_s or setup.mail_budget:
         mails = baseline.slow.seated + baseline.slow.waitlisted
         # Try ten times the limit, or enough to send all mails in half the time that counts as slow.
         per_s = math.ceil(max(10 * setup.mails_per_s, 2 * mails / limits.PLAN_SLOW_S))
         yield ChangeKind.MAIL_LIMIT, per_s, replace(setup, mails_per_s=per_s, mail_budget=UNLIMITED)
-    if setup.http_processes != (processes := min(max(1, 2 * setup.http_processes), setup.cores)):
+    processes = min(max(1, 2 * setup.http_processes), setup.cores)
+    if processes != setup.http_processes:
         yield ChangeKind.PROCESSES, processes, replace(setup, http_processes=processes)
     if not baseline.slow.has_queue:
         return  # the remaining changes only shorten a queue of requests
@@ -350,10 +346,12 @@ def _alternatives(
         yield ChangeKind.TLS_ELSEWHERE, None, replace(setup, tls=Tls.NONE)
     if not setup.has_cache:
         yield ChangeKind.CACHE, None, replace(setup, has_cache=True)
-    if setup.http_processes <= (cores := 2 * setup.cores) <= limits.PLAN_CORES_MAX:
+    cores = 2 * setup.cores
+    if setup.http_processes <= cores <= limits.PLAN_CORES_MAX:
         processes = max(with_cores(setup, cores).http_processes, setup.http_processes)
         yield ChangeKind.CORES, cores, replace(setup, cores=cores, http_processes=processes)
-    if setup.is_cluster and setup.deciders < (deciders := min(2 * setup.deciders, situation.events)):
+    deciders = min(2 * setup.deciders, situation.events)
+    if setup.is_cluster and deciders > setup.deciders:
         yield ChangeKind.DECIDERS, deciders, replace(setup, deciders=deciders)
     bandwidth_mbit = round(10 * setup.bandwidth_mbit)
     yield ChangeKind.BANDWIDTH, bandwidth_mbit, replace(setup, bandwidth_mbit=bandwidth_mbit)

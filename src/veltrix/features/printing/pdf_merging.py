@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Final
 
 import msgspec
@@ -21,6 +22,7 @@ _PAGE_TREE_START: Final = b"<</Type/Pages"
 _STARTXREF: Final = re.compile(rb"startxref\s+(\d+)\s+%%EOF\s*$")
 _XREF_TABLE: Final = re.compile(rb"xref\s+0 (\d+)\s+")
 _XREF_ENTRY_BYTES: Final = 20
+_XREF_OFFSET_DIGITS: Final = 10  # each entry begins with its object's offset
 _ROOT: Final = re.compile(rb"/Root (\d+) 0 R")
 _PAGES_OF_ROOT: Final = re.compile(rb"/Pages (\d+) 0 R")
 _COUNT: Final = re.compile(rb"/Count (\d+)")
@@ -43,13 +45,13 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     startxref = _STARTXREF.search(pdf)
     table = None if startxref is None else _XREF_TABLE.match(pdf, int(startxref[1]))
     assert startxref is not None and table is not None, "Typst writes a plain table of objects"
-    # Each table entry begins with the object's offset, in 10 digits.
-    entries = [
-        pdf[position : position + 10]
-        for position in range(table.end(), table.end() + int(table[1]) * _XREF_ENTRY_BYTES, _XREF_ENTRY_BYTES)
-    ]
-    offsets = [int(entry) for entry in entries[1:]]  # entry 0 is not an object
-    end_by_offset = dict(zip(sorted(offsets), [*sorted(offsets)[1:], int(startxref[1])], strict=True))
+    table_offset, entry_count = int(startxref[1]), int(table[1])
+    offsets = []
+    for number in range(1, entry_count):  # entry 0 is not an object
+        entry_start = table.end() + number * _XREF_ENTRY_BYTES
+        offsets.append(int(pdf[entry_start : entry_start + _XREF_OFFSET_DIGITS]))
+    # An object ends where the next one begins, and the last one where the table begins.
+    end_by_offset = dict(pairwise([*sorted(offsets), table_offset]))
     root = _ROOT.search(pdf, table.end())
     assert root is not None, "every PDF has a root"
     objects = [pdf[offset : end_by_offset[offset]] for offset in offsets]
@@ -62,9 +64,8 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     shifted[tree_index] = shifted[tree_index].replace(
         _PAGE_TREE_START, _PAGE_TREE_START + b"/Parent %d 0 R" % _PAGE_TREE_OBJECT, 1
     )
-    return PdfPart([len(pdf_object) for pdf_object in shifted], tree_index + first, int(count[1])), b"".join(
-        shifted
-    )
+    sizes = [len(pdf_object) for pdf_object in shifted]
+    return PdfPart(sizes, pages=tree_index + first, count=int(count[1])), b"".join(shifted)
 
 
 class PdfMerger:

@@ -152,9 +152,9 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
         "present": False,
         "unpaid": False,
     }
-    return (
-        ticket | ({"code": "-"} if fields.codes else {}) | _colour_fields(fields.colours.get(ticket_type.key))
-    )
+    if fields.codes:
+        ticket["code"] = "-"
+    return ticket | _colour_fields(fields.colours.get(ticket_type.key))
 
 
 def _printed_tickets(
@@ -181,11 +181,16 @@ def _printed_tickets(
     for row in rows:
         if row.addon_to is not None:
             addons[row.registration, row.addon_to].append(row.kind)
-    return [
-        {
+    tickets = []
+    for row in rows:
+        if row.addon_to is not None or event.spec.is_donation(row.ticket_type):
+            continue
+        title = titles[row.kind]
+        if row.seat:
+            title += f" · {reserved_seats_label([row.seat], language)}"
+        ticket = {
             "name": sanitize_multiline(row.name or ""),
-            "ticket": titles[row.kind]
-            + (f" · {reserved_seats_label([row.seat], language)}" if row.seat else ""),
+            "ticket": title,
             "more": ", ".join(titles[kind] for kind in addons[row.registration, row.number]),
             "more_short": ", ".join(short_titles[kind] for kind in addons[row.registration, row.number]),
             "line": answer(row, fields.question),
@@ -193,11 +198,10 @@ def _printed_tickets(
             "unpaid": row.registration in unpaid_orders,
             "present": row.checked_in_at is not None,
         }
-        | ({"code": row.ticket_code} if fields.codes and row.ticket_code else {})
-        | _colour_fields(fields.colours.get(row.ticket_type))
-        for row in rows
-        if row.addon_to is None and not event.spec.is_donation(row.ticket_type)
-    ]
+        if fields.codes and row.ticket_code:
+            ticket["code"] = row.ticket_code
+        tickets.append(ticket | _colour_fields(fields.colours.get(row.ticket_type)))
+    return tickets
 
 
 def _colour_fields(colour: str | None) -> dict[str, str]:

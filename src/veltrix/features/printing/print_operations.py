@@ -6,6 +6,7 @@ parts.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -226,7 +227,7 @@ class PrintOperations:
         data = await self._layouts.badges(cached_event.event, design, sheet, language)
         per_sheet = sheet.columns * sheet.rows
         # Round the number of badges per part up to whole sheets.
-        part_size = -(-BADGES_PER_BATCH // per_sheet) * per_sheet
+        part_size = math.ceil(BADGES_PER_BATCH / per_sheet) * per_sheet
         data["skip"] = skip % per_sheet
         return await self._render_response(request, cached_event, "badges", people, data, part_size, throttle)
 

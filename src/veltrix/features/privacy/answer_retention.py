@@ -34,6 +34,7 @@ from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.features.privacy.key_rotation import KeyRotation
 from veltrix.features.privacy.replacement_payloads import encrypt_replacement
 from veltrix.features.privacy.stored_payloads import stored_payloads
+from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Person
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.submitter import CommandSubmitter
@@ -77,29 +78,24 @@ _Context = JobContext[AnswerDeletionParams, AnswerDeletionProgress]
 def answers_expire_ms(event: Event) -> int | None:
     """When the answers of an event are to be deleted, ms since the epoch; None if never."""
     days = event.spec.answers_kept_days
-    return (
-        None
-        if days is None or event.spec.postponed_ms
-        else event.spec.effective_end_ms() + days * limits.DAY_MS
-    )
+    if days is None or event.spec.postponed_ms:
+        return None
+    return event.spec.effective_end_ms() + days * limits.DAY_MS
 
 
 def without_answers(person: Person, form: Form) -> Person:
     """A person's data without answers and imported metadata. Consents and permissions are kept."""
     consent_keys = {question.key for question in form.questions if question.kind in _CONSENT_KINDS}
-    kept_answers = [
-        {key: answers[key] for key in answers or {} if key in consent_keys}
-        for answers in person.ticket_answers
-        if answers
-    ]
-    ticket_consents = [
-        None if answers is None else {key: answers[key] for key in answers if key in consent_keys} or None
-        for answers in person.ticket_answers
-    ]
+
+    def only_consents(answers: dict[str, FormAnswer]) -> dict[str, FormAnswer]:
+        return {key: answer for key, answer in answers.items() if key in consent_keys}
+
+    # There is one entry per ticket, which is None if no answer remains.
+    ticket_consents = [only_consents(answers or {}) or None for answers in person.ticket_answers]
     return msgspec.structs.replace(
         person,
-        answers={key: answer for key, answer in person.answers.items() if key in consent_keys},
-        ticket_answers=ticket_consents if any(kept_answers) else [],
+        answers=only_consents(person.answers),
+        ticket_answers=ticket_consents if any(ticket_consents) else [],
         metadata={},
         metadata_authors={},
     )

@@ -199,11 +199,9 @@ class PersonalDataExportOperations:
         }
         related_ids = await self._bookings.related_registration_ids(organizer, linked_registration)
         for registration_id in dict.fromkeys([*order_by_registration, *related_ids]):
-            other = (
-                None
-                if registration_id == linked_registration.id
-                else await self._queries.registration(registration_id)
-            )
+            if registration_id == linked_registration.id:
+                continue
+            other = await self._queries.registration(registration_id)
             if other is None:
                 continue
             if buyer := buyer_in(other, order_by_registration.get(other.id, access.order)):
@@ -298,11 +296,10 @@ class PersonalDataExportOperations:
         if attendee is not None:
             # Hash the decrypted address: tickets from before version 4 of the business rules store no hash.
             person_hash = cached_event.hashes.person(canonical_email(attendee.email) or "")
+        event_data = await find_event_data(self._queries, cached_event, person_hash, registration.id)
         decisions = [
             (decision, fact)
-            for decision, fact in (
-                await find_event_data(self._queries, cached_event, person_hash, registration.id)
-            ).decisions
+            for decision, fact in event_data.decisions
             if fact is not None and fact.fact.ticket_number == access.ticket_number
         ]
         own_tickets = tuple(registration.with_addons(access.ticket_number))
@@ -354,11 +351,9 @@ class PersonalDataExportOperations:
         self, event_data: SubjectEventData, registrations: Sequence[Registration], *, by_link: bool
     ) -> KeptEvent:
         """Export the registrations that the person holds, with the person's requests and notices."""
-        cached_event, person_hash, decisions = (
-            event_data.cached_event,
-            event_data.person,
-            event_data.decisions,
-        )
+        cached_event = event_data.cached_event
+        person_hash = event_data.person
+        decisions = event_data.decisions
         decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
             row_out(
@@ -372,11 +367,10 @@ class PersonalDataExportOperations:
             if by_link:
                 hide_other_attendees(row, data, registration)
             hide_former_tickets(row, registration)
-        registration_ids = {registration.id for registration in registrations} | {
-            registration_id
-            for decided in decisions
-            if (registration_id := registration_of(*decided)) is not None
-        }
+        registration_ids = {registration.id for registration in registrations}
+        for decision, fact in decisions:
+            if (changed_id := registration_of(decision, fact)) is not None:
+                registration_ids.add(changed_id)
         return KeptEvent(
             event=cached_event.event.id,
             title=cached_event.event.spec.title.best(""),
@@ -491,7 +485,7 @@ def _remove_hash_collisions(export: KeptEvent, event_data: SubjectEventData, ema
         registration for registration in event_data.registrations if registration.id not in foreign_ids
     ]
     event_data.decisions = [
-        decided for decided in event_data.decisions if decided[0].subject not in foreign_ids
+        (decision, fact) for decision, fact in event_data.decisions if decision.subject not in foreign_ids
     ]
     event_data.orders &= {
         order

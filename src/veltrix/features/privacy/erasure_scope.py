@@ -83,7 +83,8 @@ class ErasureScopeFinder:
         """Find the scope for a box-office buyer who gave no address, and so has a hash per registration."""
         events = [await find_event_data(self._queries, cached_event, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
-        for contact in await self._related_purchases.contacts_of(buyer) if buyer else ():
+        contacts = await self._related_purchases.contacts_of(buyer) if buyer else []
+        for contact in contacts:
             other_event = await self._event_cache.find(contact.registration.event)
             (contact_data,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.payload])
             # A contact with an address is not this anonymous buyer, and is left alone.
@@ -101,7 +102,8 @@ class ErasureScopeFinder:
             # Erasing destroys the encryption keys in the vault, so data is readable while a key remains.
             is_readable = bool(event_data.guest_registrations or await self._vault.keys(event_data.all_keys))
             if not api_key.can_access_event(event_data.cached_event.event.id):
-                inaccessible_count += is_readable
+                if is_readable:
+                    inaccessible_count += 1
                 continue
             visible.append(event_data)
             if is_readable:

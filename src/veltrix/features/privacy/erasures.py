@@ -121,11 +121,9 @@ class _KeySearch:
     @property
     def keys_to_attribute(self) -> dict[str, _KeyUsage]:
         """The keys that must be attributed to the hash before it is erased, by key id."""
-        return (
-            self._under_other_hashes | self._under_usual_hash
-            if self._hash_is_shared
-            else self._under_other_hashes
-        )
+        if self._hash_is_shared:
+            return self._under_other_hashes | self._under_usual_hash
+        return self._under_other_hashes
 
     def matches(self, email: str | None) -> bool:
         """Whether an address is the person's."""
@@ -440,9 +438,9 @@ class ErasureOperations:
             usage.registration for usage in usages.values() if usage.registration
         ):
             registration = await self._ports.queries.registration(registration_id)
-            if registration is not None and (
-                command := await self._build_reencryption_command(cached_event, registration, search)
-            ):
+            if registration is None:
+                continue
+            if command := await self._build_reencryption_command(cached_event, registration, search):
                 commands.append(command)
                 versions.append(registration.version)
         if commands:

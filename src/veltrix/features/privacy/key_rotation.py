@@ -87,12 +87,12 @@ class KeyRotation:
     ) -> None:
         """Re-encrypt one record, and retry if it was changed concurrently."""
         while record is not None:
-            successors = {
-                key_id: successor
-                for key_id in record_type.key_ids(record)
-                if key_id in retired_keys.secrets
-                and (successor := await self._successor(key_id, retired_keys))
-            }
+            successors = {}
+            for key_id in record_type.key_ids(record):
+                if key_id not in retired_keys.secrets:
+                    continue
+                if successor := await self._successor(key_id, retired_keys):
+                    successors[key_id] = successor
             if not successors:
                 return
             secrets = {key_id: retired_keys.secrets[key_id] for key_id in successors}
@@ -109,10 +109,11 @@ class KeyRotation:
             decision_and_fact = await self.ports.queries.decision(retired_keys.commands[key_id])
             if decision_and_fact is None:
                 return None
-            current_key_id = await self._current_key(decision_and_fact[0])
-            retired_keys.successors[key_id] = current_key_id or await self._create_key(
-                retired_keys.cached_event, decision_and_fact[0]
-            )
+            origin, _ = decision_and_fact
+            successor = await self._current_key(origin)
+            if not successor:
+                successor = await self._create_key(retired_keys.cached_event, origin)
+            retired_keys.successors[key_id] = successor
         return retired_keys.successors[key_id]
 
     async def _create_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
@@ -154,9 +155,7 @@ class KeyRotation:
             if holder.person == owner_hash:
                 return holder.payload.key_id
             async for previous_contact in earlier_contacts(queries, registration.event, holder.person):
-                if (previous_contact.person, previous_contact.registration.id) == (
-                    owner_hash,
-                    registration.id,
-                ):
+                is_same_registration = previous_contact.registration.id == registration.id
+                if is_same_registration and previous_contact.person == owner_hash:
                     return holder.payload.key_id
         return None

@@ -112,9 +112,10 @@ class NewsConsents:
             await self._reviews.change(record, next_review, due_ms=now_ms if review.is_requested else 0)
             return
         event = views[0].event
-        if asks_for_news(event) and (
-            page := await queries.registrations(Filter(event.id), review.last_arrival, limits.JOB_CHUNK)
-        ):
+        page = []
+        if asks_for_news(event):
+            page = await queries.registrations(Filter(event.id), review.last_arrival, limits.JOB_CHUNK)
+        if page:
             await self._review_page(event.organizer, page)
             review.last_arrival = page[-1].arrival
         else:

@@ -55,7 +55,9 @@ class NoteData(PersonalDataStore):
         self._notes = notes
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        for event_data in () if subject.by_link else subject.events:
+        if subject.by_link:  # only organizers see notes
+            return
+        for event_data in subject.events:
             keys = event_data.keys
             export.of_event(event_data.cached_event.event.id).notes += [
                 KeptNote(registration.id, format_timestamp(change.at_ms), change.note.text, change.note.tags)

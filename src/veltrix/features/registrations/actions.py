@@ -616,8 +616,10 @@ class RegistrationOperations:
 
         async def find() -> tuple[Registration, FormerHolder] | None:
             registration = await self._ports.queries.registration(link.registration)
-            for former in (registration and registration.former_holders) or ():
-                if registration is not None and self._links.signer.verify_order_link(link, former.holder):
+            if registration is None:
+                return None
+            for former in registration.former_holders or ():
+                if self._links.signer.verify_order_link(link, former.holder):
                     return registration, former
             return None
 
@@ -658,9 +660,11 @@ class RegistrationOperations:
     async def _resolve_ticket_link(self, text: str) -> RegistrationAccess:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
         link = self._links.signer.read_ticket_link(text)
-        registration = None if link is None else await self._reads.registration(link.registration)
-        ticket = None if link is None or registration is None else registration.find_item(link.ticket_number)
-        if link is None or registration is None or ticket is None:
+        if link is None:
+            raise Problem("unknown_registration")
+        registration = await self._reads.registration(link.registration)
+        ticket = None if registration is None else registration.find_item(link.ticket_number)
+        if registration is None or ticket is None:
             raise Problem("unknown_registration")
         if not any(self._links.signer.verify_ticket_link(link, version) for version in ticket.link_holders()):
             old_versions = earlier_versions(ticket.holder, ticket.holder_skips)

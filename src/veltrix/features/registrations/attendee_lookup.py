@@ -38,7 +38,9 @@ def email_matcher(email: str) -> EmailMatcher:
     canonical = stored_email_forms(email)[:1]
 
     def matches(other: str | None) -> bool:
-        return other is not None and stored_email_forms(other)[:1] == canonical != ()
+        if other is None or not canonical:
+            return False
+        return stored_email_forms(other)[:1] == canonical
 
     return matches
 

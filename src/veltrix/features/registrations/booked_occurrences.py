@@ -290,27 +290,22 @@ class BookingLookup:
         fees = course_fees(
             [(occurrence.event.spec, occurrence.registration) for occurrence in occurrences], now_ms
         )
-        return (
-            {} if not fees or await self._series_reader.is_sold_individually(occurrences[0].event) else fees
-        )
+        if not fees or await self._series_reader.is_sold_individually(occurrences[0].event):
+            return {}
+        return fees
 
     async def related_registration_ids(self, organizer: str, registration: Registration) -> list[str]:
         """The ids of this registration, of the others in its booking, and of all their rebookings."""
-        booking = (
-            None
-            if registration.booking is UNSET
-            else await self._original_booking(organizer, registration.booking)
-        )
+        booking = None
+        if registration.booking is not UNSET:
+            booking = await self._original_booking(organizer, registration.booking)
         entries = [] if booking is None else booking.value.registrations()
         ids = list(dict.fromkeys([registration.id, *(entry.registration for entry in entries)]))
         for registration_id in ids:
             rebooking = await self._rebookings.get(organizer, registration_id)
-            if (
-                rebooking is not None
-                and rebooking.value.registration
-                and rebooking.value.registration not in ids
-            ):
-                ids.append(rebooking.value.registration)  # it may have been rebooked again
+            replacement_id = None if rebooking is None else rebooking.value.registration
+            if replacement_id and replacement_id not in ids:
+                ids.append(replacement_id)  # this loop visits it too, as it may have been rebooked again
         return ids
 
     async def _original_booking(self, organizer: str, booking: str) -> Record[Booking] | None:
@@ -360,9 +355,10 @@ class BookingLookup:
     async def _rebooking_history(self, organizer: str, registration_id: str) -> list[Registration]:
         """Return the registration with this id, followed by its successive replacements from rebookings."""
         history = list[Registration]()
-        while len(history) < _REBOOKINGS_FOLLOWED_MAX and (
-            registration := await self._ports.queries.registration(registration_id)
-        ):
+        for _ in range(_REBOOKINGS_FOLLOWED_MAX):
+            registration = await self._ports.queries.registration(registration_id)
+            if registration is None:
+                break
             history.append(registration)
             if (await self._with_event(registration)).is_active:
                 break
@@ -453,10 +449,8 @@ def refund_and_fee_if_cancelled(
         if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
             continue
         cancelled_registration = if_cancelled(event, registration, None, now_ms)
-        before, after = (
-            holder_statement([(event, registration)]),
-            holder_statement([(event, cancelled_registration)]),
-        )
+        before = holder_statement([(event, registration)])
+        after = holder_statement([(event, cancelled_registration)])
         standalone_fee_minor = after.fee_minor - before.fee_minor
         # The amount that the cancellation frees, which is split into a fee and a refund.
         freed_minor = standalone_fee_minor + after.owed_minor - before.owed_minor

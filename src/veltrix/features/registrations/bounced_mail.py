@@ -56,9 +56,11 @@ class BouncedMail:
         """Return mails that the server accepted and that bounced later, found through the organizer's
         suppression list."""
         view = await self._queries.event(event)
+        if view is None:
+            return []
         cursor = None
         notice_ids: list[str] = []
-        while view is not None and len(notice_ids) < _BOUNCED_MAILS_MAX:
+        while len(notice_ids) < _BOUNCED_MAILS_MAX:
             page = await self._ports.notification_settings.suppressions(
                 view.event.organizer, cursor, limits.PAGE_MAX_ROWS
             )
@@ -70,8 +72,6 @@ class BouncedMail:
                 break
             cursor = page[-1].address, page[-1].category
         ids = tuple(filter(None, notice_ids))[:_BOUNCED_MAILS_MAX]
-        return (
-            await self._ports.deliveries.search(NoticeFilter(event=event, ids=ids), None, len(ids))
-            if ids
-            else []
-        )
+        if not ids:
+            return []
+        return await self._ports.deliveries.search(NoticeFilter(event=event, ids=ids), None, len(ids))

@@ -261,10 +261,11 @@ class CorrectionOperations:
         # Answers stay with the form version that they were given for, unless the client names another or the
         # event no longer accepts it.
         if answers_changed:
-            form_version = body.form_version or (
-                form_version if form_version >= form.min_version else form.version
-            )
-            if form_version == form.version != decrypted.form_version:
+            if body.form_version:
+                form_version = body.form_version
+            elif form_version < form.min_version:
+                form_version = form.version
+            if form_version == form.version and form_version != decrypted.form_version:
                 old_person = _drop_obsolete_answers(old_person, form)
         person = self._apply_changes(body, old_person, access, form_version if answers_changed else None)
         if not same_email(person.email, old_person.email):
@@ -491,10 +492,8 @@ class CorrectionOperations:
         new_person = Person(
             merged_contact.name.strip(), email, tag_of(merged_contact.locale or "") or old_person.locale
         )
-        new_person.entry, new_person.answers = (
-            old_person.entry,
-            _merge_answers(form, old_person.answers, body.answers),
-        )
+        new_person.entry = old_person.entry
+        new_person.answers = _merge_answers(form, old_person.answers, body.answers)
         new_person.decline_note, new_person.combined = old_person.decline_note, old_person.combined
         new_person.metadata, new_person.metadata_authors = old_person.metadata, old_person.metadata_authors
         author = Actor.ORGANIZER if access.link is None else Actor.REGISTRANT
@@ -598,13 +597,15 @@ def _keep_withdrawals(changes: ChangeBody, shown: RegistrationOut) -> None:
 
 def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
     """Return the fields of `sent` that differ from `current`. Answers and metadata are compared by key."""
-    return {
-        name: _changed_fields(value, current.get(name, {}))
-        if name in ("answers", "metadata") and isinstance(value, dict)
-        else value
-        for name, value in sent.items()
-        if value != current.get(name)
-    }
+    changed = {}
+    for name, value in sent.items():
+        if value == current.get(name):
+            continue
+        if name in ("answers", "metadata") and isinstance(value, dict):
+            changed[name] = _changed_fields(value, current.get(name, {}))
+        else:
+            changed[name] = value
+    return changed
 
 
 def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: PersonalData) -> bool:
@@ -621,9 +622,9 @@ def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: Persona
     }
     if contact is not None:
         old_names = {None: contact.name, numbers[0]: contact.name} | old_names
-    new_names = (
-        {} if body.contact is None or body.contact.name is None else {access.ticket_number: body.contact.name}
-    )
+    new_names = {}
+    if body.contact is not None and body.contact.name is not None:
+        new_names[access.ticket_number] = body.contact.name
     for change in body.tickets:
         if change.attendee is not UNSET:
             new_names[change.number] = change.attendee.name if change.attendee else old_names.get(None, "")
@@ -732,8 +733,9 @@ def chosen_keys(answer_sets: Iterable[Mapping[str, FormAnswer] | None]) -> set[s
     """Return all answer values that may be keys of choices, so that a choice stays valid after it was removed
     from the form."""
     keys: set[str] = set()
-    for answer in (answer for answers in answer_sets for answer in (answers or {}).values()):
-        keys.update(answer if isinstance(answer, list) else [str(answer)])
+    for answers in answer_sets:
+        for answer in (answers or {}).values():
+            keys.update(answer if isinstance(answer, list) else [str(answer)])
     return keys
 
 

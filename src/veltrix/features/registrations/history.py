@@ -230,13 +230,10 @@ class HistoryOperations:
         )
         notes = await self._notes.changes(organizer, registration.id)
         refund_accounts = await self._refund_accounts.other_accounts(organizer, registration)
+        audit_by_position = {record.value.decision: record.value for record in audit_records}
         # The sort is stable: entries with the same timestamp must already be in order, the newest first.
         timeline = [
-            *reversed(
-                await self._fact_entries(
-                    facts, {record.value.decision: record.value for record in audit_records}
-                )
-            ),
+            *reversed(await self._fact_entries(facts, audit_by_position)),
             *_audit_entries(audit_records, facts),
             *_legacy_check_ins(registration, audit_records),
             *(
@@ -265,7 +262,7 @@ class HistoryOperations:
         async for decision, numbered in history_of(self._queries, registration.event, earliest.person):
             # The transfer's subject is the new registration, while its fact is about the giver's.
             giver = numbered.fact.registration if numbered else None
-            if giver and decision.subject == registration.id != giver.id:
+            if giver and decision.subject == registration.id and giver.id != registration.id:
                 return giver
         return None
 
@@ -371,11 +368,9 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
     if reason in (MONEY_KEPT, REFUND_DECIDED):
         pots = (Pot.FEE, Pot.PRICE) if reason == MONEY_KEPT else (Pot.OWED,)  # a kept donation is a price
         return sum(movement.amount_minor for movement in fact.entries if movement.to_pot in pots)
-    # The factor is 1 for incoming money, -1 for outgoing money, and 0 otherwise.
-    return sum(
-        movement.amount_minor * ((movement.from_pot in _EXTERNAL_POTS) - (movement.to_pot in _EXTERNAL_POTS))
-        for movement in fact.entries
-    )
+    incoming_minor = sum(entry.amount_minor for entry in fact.entries if entry.from_pot in _EXTERNAL_POTS)
+    outgoing_minor = sum(entry.amount_minor for entry in fact.entries if entry.to_pot in _EXTERNAL_POTS)
+    return incoming_minor - outgoing_minor
 
 
 def _audit_entries(

@@ -128,14 +128,8 @@ class RegistrationListOperations:
         search = people_query(self._signer, cached_event.event, selection)
         text = f"{search.text} {query.get('email', '')}"
         result = await self._people.find(replace(search, text=text, offset=offset, limit=limit))
-        queries = self._queries
-        registrations = [
-            registration
-            for registration in [
-                await queries.registration(registration_id) for registration_id in result.registrations
-            ]
-            if registration
-        ]
+        loaded = [await self._queries.registration(found_id) for found_id in result.registrations]
+        registrations = [registration for registration in loaded if registration]
         end = offset + len(result.registrations)
         next_cursor = encode_cursor("people", cursor_scope, end) if end < result.total else None
         rows = await self._build_rows(cached_event, registrations)

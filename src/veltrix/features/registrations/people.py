@@ -1,7 +1,8 @@
-"""Answers queries for an event's people from the cheapest source that can.
+"""Answers queries for an event's people from the cheapest source that supports the query's filters.
 
-Filters by status and payment use the order rows, and text and tags use `TextSearch`. All other filters need
-the in-memory search index, which decrypts the whole event.
+Filters by status and payment use the order rows: a table with one row per order, whose labels (such as
+"confirmed") the database can filter by. Text and tags use `TextSearch`. All other filters need the in-memory
+search index, which decrypts the whole event.
 """
 
 from __future__ import annotations
@@ -148,12 +149,14 @@ def _equivalent_labels(query: PeopleQuery) -> Label | None:
     """Return the labels that select the same orders as the query, if there are any."""
     wanted = query.wanted
     row_filter = Filter(wanted.event, wanted.statuses, payments=wanted.payments)
-    if query.text.strip() or query != PeopleQuery(
-        row_filter, query.text, query.offset, query.limit, pending=query.pending
-    ):
+    # This copy has only the conditions that labels can express.
+    label_query = PeopleQuery(row_filter, query.text, query.offset, query.limit, pending=query.pending)
+    if query.text.strip() or query != label_query:
         return None
     # An order has one status, but may have several of the other labels, whose counts must not be added.
-    others = [*(wanted.payments or ()), *filter(None, [query.pending])]
+    other_conditions = [*(wanted.payments or ()), *filter(None, [query.pending])]
     if wanted.statuses is not None:
-        return None if others else labels_of(wanted.statuses)
-    return None if len(others) > 1 else labels_of(others) or Label.ORDER
+        return None if other_conditions else labels_of(wanted.statuses)
+    if len(other_conditions) > 1:
+        return None
+    return labels_of(other_conditions) or Label.ORDER

@@ -258,32 +258,26 @@ class PeopleIndex:
         }
         for registration, personal_data in zip(batch, decrypted, strict=True):
             previous = index.entries.get(registration.id)
-            if previous is None or previous.registration.version <= registration.version:
-                if previous is not None and previous.report_answers is not None:
-                    index.report.add(previous.registration, previous.report_answers, times=-1)
-                if registration.status is RegistrationStatus.DELETED:
-                    index.entries.pop(registration.id, None)
-                    continue
-                report_answers = (
-                    None
-                    if registration.id in left_waitlist
-                    else report_answers_of(registration, personal_data)
-                )
-                if report_answers is not None:
-                    index.report.add(registration, report_answers)
-                answers = tuple(_fold_and_intern(_answers_of(registration, personal_data)))
-                metadata = (
-                    ()
-                    if personal_data.person is None
-                    else tuple(_fold_and_intern(personal_data.person.metadata.items()))
-                )
-                entry = index.entries[registration.id] = _IndexEntry(
-                    registration, answers, metadata, report_answers
-                )
-                if personal_data.person is not None and registration.has_price():
+            if previous is not None and previous.registration.version > registration.version:
+                continue  # the index already has a newer state
+            if previous is not None and previous.report_answers is not None:
+                index.report.add(previous.registration, previous.report_answers, times=-1)
+            if registration.status is RegistrationStatus.DELETED:
+                index.entries.pop(registration.id, None)
+                continue
+            entry = _IndexEntry(
+                registration, tuple(_fold_and_intern(_answers_of(registration, personal_data)))
+            )
+            if registration.id not in left_waitlist:
+                entry.report_answers = report_answers_of(registration, personal_data)
+                index.report.add(registration, entry.report_answers)
+            if personal_data.person is not None:
+                entry.metadata = tuple(_fold_and_intern(personal_data.person.metadata.items()))
+                if registration.has_price():
                     entry.mailbox = mailbox_of(personal_data.person.email)
-                if index.event is not None:
-                    entry.labels = int(order_row(index.event, registration).labels)
+            index.entries[registration.id] = entry
+            if index.event is not None:
+                entry.labels = int(order_row(index.event, registration).labels)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
         """Return whether the registration was cancelled before it got a ticket."""
@@ -321,16 +315,16 @@ def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
     if query.slot and index.event:
         entries = _entries_in_slot(entries, index.event, query.slot)
     if query.answer is not None:
-        question = query.answer[0]
-        answer = fold_name(query.answer[1].strip())
+        question, typed_answer = query.answer
+        answer = fold_name(typed_answer.strip())
         entries = [
             entry
             for entry in entries
             if _has_value(entry.answers, question, answer) and (answer or not entry.registration.is_donation)
         ]
     if query.metadata is not None:
-        key = query.metadata[0]
-        text = fold_name(query.metadata[1].strip())
+        key, typed_text = query.metadata
+        text = fold_name(typed_text.strip())
         entries = [entry for entry in entries if _has_value(entry.metadata, key, text)]
     row_filter = query.wanted
     if row_filter.payments is not None:
@@ -398,7 +392,8 @@ def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tupl
             answer_sets.append({} if holder is None else holder.answers)
         elif person is not None and index < len(person.ticket_answers):
             answer_sets.append(person.ticket_answers[index] or {})
-    for question, answer in ((key, value) for answers in answer_sets for key, value in answers.items()):
-        for item in answer if isinstance(answer, list) else [answer]:
-            text = str(item).lower() if isinstance(item, bool) else str(item)
-            yield question, text
+    for answers in answer_sets:
+        for question, answer in answers.items():
+            choices = answer if isinstance(answer, list) else [answer]
+            for choice in choices:
+                yield question, str(choice).lower() if isinstance(choice, bool) else str(choice)

@@ -76,9 +76,8 @@ def place_cell(name: str, tickets: Sequence[ExportedTicket | TicketOut]) -> str:
     For `addon_to`, the value is the position of the add-on's parent ticket in the row, counted from 1.
     """
     if name == "price_minor":
-        return ";".join(
-            str((each.price if isinstance(each, TicketOut) else each).amount_minor) for each in tickets
-        )
+        prices = (ticket.price if isinstance(ticket, TicketOut) else ticket for ticket in tickets)
+        return ";".join(str(price.amount_minor) for price in prices)
     positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
     attribute = attribute_of(TicketOut, name)
     values = (
@@ -101,29 +100,27 @@ class ReadableRows:
         self._title = cache(lambda kind: sanitize_multiline(ticket_kind_label(spec, kind, fmt)))
         standard_columns = self._ticket_columns() if self._by_ticket else self._registration_columns()
         headings = self._texts["export"]
-        columns_with_getters = [
-            *(
-                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), get_cell)
-                for name, get_cell in standard_columns
-            ),
-            *map(self._answer_column, self._questions()),
-            *map(_day_column, spec.scheduled_days() if self._by_ticket else ()),
-            *(
+
+        def translated_column(name: str) -> Column:
+            return Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name])
+
+        columns_with_getters = [(translated_column(name), get_cell) for name, get_cell in standard_columns]
+        columns_with_getters += map(self._answer_column, self._questions())
+        if self._by_ticket:
+            columns_with_getters += map(_day_column, spec.scheduled_days())
+        for key in metadata_keys:
+            columns_with_getters.append(
                 (Column(f"metadata.{key}", ColumnType.TEXT, key), _metadata_cell(key))
-                for key in metadata_keys
-            ),
-            *(
-                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), get_cell)
-                for name, get_cell in _TRAILING_COLUMNS.items()
-            ),
-        ]
+            )
+        for name, get_cell in _TRAILING_COLUMNS.items():
+            columns_with_getters.append((translated_column(name), get_cell))
         # The readable labels include dates and counts, which an import cannot parse. So add columns with the
         # raw keys of ticket types and places. A place column uses its field name as its heading.
-        if (places := place_columns(spec)) or any(kind.admits > 1 for kind in spec.ticket_types):
-            columns_with_getters += [
-                _key_column(heading="categories", name="category"),
-                *map(_key_column, places, places),
-            ]
+        places = place_columns(spec)
+        has_group_tickets = any(ticket_type.admits > 1 for ticket_type in spec.ticket_types)
+        if places or has_group_tickets:
+            columns_with_getters.append(_key_column(heading="categories", name="category"))
+            columns_with_getters += [_key_column(heading=place, name=place) for place in places]
         self._cell_getters = [get_cell for _, get_cell in columns_with_getters]
         self.sheet_spec = SheetSpec(
             [column for column, _ in columns_with_getters],
@@ -138,9 +135,9 @@ class ReadableRows:
 
         Cancelled tickets are left out, unless the whole registration has ended and has no others to show.
         """
-        shown_tickets = [item for item in tickets if item.status == "active"] or (
-            list(tickets) if registration.status in _ENDED_STATUSES else []
-        )
+        shown_tickets = [item for item in tickets if item.status == "active"]
+        if not shown_tickets and registration.status in _ENDED_STATUSES:
+            shown_tickets = list(tickets)
         if not self._by_ticket:
             yield [get_cell(_Row(registration, shown_tickets, called_off)) for get_cell in self._cell_getters]
             return

@@ -363,7 +363,11 @@ class RegisterHandler:
             raise Problem("organizers_only")
         if body.paid is True and body.arrangement not in (UNSET, Arrangement.PAY_LATER):
             raise invalid_body(FieldFault("/paid", "nothing_to_pay"))
-        field = "/paid" if body.paid is True else "/arrangement" if body.arrangement else ""
+        field = ""
+        if body.paid is True:
+            field = "/paid"
+        elif body.arrangement:
+            field = "/arrangement"
         # During an upgrade, the decider may still run older business rules, which lack these fields.
         if field and not await self._submitter.gateway.has_journal(cached_event.partition):
             raise invalid_body(FieldFault(field, "needs_upgrade"))

@@ -114,8 +114,10 @@ class RegistrationRows:
             for row, _ in rows:
                 row.metadata = row.metadata and exported_metadata(row)
             if by == "seat":
-                yield [ticket_row for registration, (row, decrypted) in zip(page, rows, strict=True)
-                       for ticket_row in self.ticket_rows(spec, registration, row, decrypted)]  # fmt: skip
+                ticket_rows = []
+                for registration, (row, decrypted) in zip(page, rows, strict=True):
+                    ticket_rows += self.ticket_rows(spec, registration, row, decrypted)
+                yield ticket_rows
             else:
                 yield [row for row, _ in rows]
 
@@ -134,6 +136,8 @@ class RegistrationRows:
             # The holder of a guest's ticket or a transferred ticket is not the contact.
             has_own_holder = ticket_out.number in decrypted.tickets
             holder = attendee if has_own_holder else attendee or contact
+            is_erased = attendee is None if has_own_holder else bool(row.erased)
+            slot = find_slot(spec, ticket.slot)
             rows.append(
                 ExportedTicket(
                     row.id,
@@ -150,7 +154,7 @@ class RegistrationRows:
                     holder.email if holder else None,
                     contact.name if contact else None,
                     contact.email if contact else None,
-                    attendee is None if has_own_holder else bool(row.erased),
+                    is_erased,
                     (row.answers or {}) | (ticket_out.answers or {}),
                     row.metadata or {},
                     ticket_out.addon_to or None,
@@ -158,9 +162,7 @@ class RegistrationRows:
                     row.tags or [],
                     days_attended(spec, ticket) if spec.days else UNSET,
                     ticket.slot,
-                    format_timestamp(slot.planned_start_ms)
-                    if (slot := find_slot(spec, ticket.slot))
-                    else UNSET,
+                    format_timestamp(slot.planned_start_ms) if slot else UNSET,
                     ticket_out.seat,
                 )
             )

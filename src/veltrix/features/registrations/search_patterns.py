@@ -1,8 +1,14 @@
 """Builds the patterns with which a search finds answers, invoice numbers and phone numbers.
 
-People search for what the console shows, but the search texts hold the stored values: a choice's key, a
-country's code, and a phone number as it was typed. So the query is translated into those values. This adds no
-work to a purchase, and finds a choice by its current wording.
+Each order has a search text, in which `text_search.py` looks for the words of an organizer's query. But
+organizers type what the console shows, whereas the search text has the stored values:
+
+- For "Vegetarian", it has a marker with the keys of the question and the choice (`answer_mark`).
+- For an invoice number, it has a marker too (`invoice_mark`).
+- For "+49 30 123456", it has the phone number as the buyer typed it, perhaps "030/123 456".
+
+This module translates the query into those values. That adds no work to a purchase, and finds a choice by
+its current label.
 """
 
 from __future__ import annotations
@@ -22,22 +28,27 @@ from veltrix.foundation.schemas.countries import country_names
 AnswerLabels = Mapping[str, Mapping[str, str]]
 """The spellings of each answer's labels, by the keys of question and answer."""
 Finder = Callable[[str], re.Match[str] | None]
+"""Searches an order's search text, and returns None if there is no match."""
 
-_GAP: Final = "[ /.]*"
-_NUMBER_START: Final = r"(?<![\w+#])(?<!\d[ /.])"
-_INTERNATIONAL: Final = r"(?:\+|00) ?"
+# The parts of the regular expressions for phone numbers.
+_SEPARATORS: Final = "[ /.]*"  # what may stand between two digits
+_NUMBER_START: Final = r"(?<![\w+#])(?<!\d[ /.])"  # not within a word or a longer number
+_INTERNATIONAL: Final = r"(?:\+|00) ?"  # what precedes a country code
 _COUNTRY_CODE_DIGITS: Final = (1, 2, 3)
 _NATIONAL_DIGITS_MIN: Final = 3
 
 
 def answer_labels(form: Form) -> AnswerLabels:
-    return {
-        question.key: _country_labels()
-        if question.kind is QuestionKind.COUNTRY
-        else {key: spellings(text.values.values()) for key, text in question.known_choices.items()}
-        for question in form.questions
-        if question.kind is QuestionKind.COUNTRY or question.known_choices
-    }
+    """Return the searchable labels of the questions that have fixed answers, in all their languages."""
+    labels = {}
+    for question in form.questions:
+        if question.kind is QuestionKind.COUNTRY:
+            labels[question.key] = _country_labels()
+        elif question.known_choices:
+            labels[question.key] = {
+                key: spellings(label.values.values()) for key, label in question.known_choices.items()
+            }
+    return labels
 
 
 @cache
@@ -64,27 +75,30 @@ def word_finder(query: str, word: str, phonetic: str, labels: AnswerLabels) -> F
     if not marks:
         return None
     find_mark = re.compile("|".join(map(re.escape, marks))).search
-    if not (number := parse_phone_number(query) or parse_phone_number(word)):
+    number = parse_phone_number(query) or parse_phone_number(word)
+    if not number:
         return find_mark
     digits = re.sub(r"\D", "", number)
     find_number = re.compile("|".join(_phone_patterns(digits, has_plus="+" in number))).search
     # All spellings share their last digits. Checking those first rules out most texts fifty times faster.
-    find_ending = re.compile(_GAP.join(digits[-_NATIONAL_DIGITS_MIN:])).search
+    find_ending = re.compile(_SEPARATORS.join(digits[-_NATIONAL_DIGITS_MIN:])).search
     return lambda text: find_mark(text) or (find_ending(text) and find_number(text))
 
 
 def _phone_patterns(digits: str, *, has_plus: bool) -> Iterator[str]:
-    """Yield the number in any grouping, with and without a country code.
+    """Yield regular expressions for a phone number in any grouping, with and without a country code.
 
     The country is unknown, so a code may have any length, and a national number may be from anywhere.
     """
-    yield _GAP.join(digits)
+    yield _SEPARATORS.join(digits)
     significant = digits.lstrip("0")
+    # Each split is a pattern for the country code, and the digits that follow the code.
     if has_plus or digits.startswith("00"):
         splits = [(significant[:length], significant[length:]) for length in _COUNTRY_CODE_DIGITS]
     else:
         splits = [(r"\d{1,3}", significant)]
     for country, rest in splits:
-        if len(national := rest.removeprefix("0")) >= _NATIONAL_DIGITS_MIN:
-            prefix = f"(?:{_INTERNATIONAL}{country}{_GAP})?(?:0{_GAP})?"
-            yield f"{_NUMBER_START}{prefix}{_GAP.join(national)}"
+        national = rest.removeprefix("0")
+        if len(national) >= _NATIONAL_DIGITS_MIN:
+            prefix = f"(?:{_INTERNATIONAL}{country}{_SEPARATORS})?(?:0{_SEPARATORS})?"
+            yield f"{_NUMBER_START}{prefix}{_SEPARATORS.join(national)}"

@@ -204,8 +204,11 @@ def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
         "checked_in": ["true", "false"],
     }
     for name, values in allowed.items():
-        given = parameters.get(name, "")
-        if name in parameters and not set(given.split(",") if name == "category" else [given]) <= set(values):
+        if name not in parameters:
+            continue
+        # Only `category` takes several values.
+        chosen = parameters[name].split(",") if name == "category" else [parameters[name]]
+        if not set(chosen) <= set(values):
             raise invalid_query(name, "wrong_value", expected=", ".join(values))
     return Filter(
         event.id,

@@ -1,10 +1,12 @@
 """An event's dashboard totals, for its organizer: GET /v1/events/{event}/summary.
 
-The numbers come from the totals of the order rows.
+The numbers come from the running totals of the order rows, a table with one row per order. These totals are
+grouped by topic, such as `counts["money"]["paid"]` or `counts["taken"][ticket_type]`.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -117,6 +119,26 @@ class EventSummary(msgspec.Struct):
     draw: DrawTotals | UnsetType = UNSET
 
 
+def _payment_totals(currency: str, counts: Mapping[str, dict[str, int]]) -> PaymentTotals:
+    money = counts["money"]
+    return PaymentTotals(
+        currency=currency,
+        paid_minor=money.get("paid", 0),
+        due_minor=money.get("due", 0),
+        refund_minor=money.get("refund", 0),
+        registrations=counts["payments"],
+        received=counts["received"],
+        returned_minor=money.get("returned", 0),
+        returnable_minor=money.get("returnable", 0),
+        payers=money.get("payers", 0),
+        fee_minor=money.get("fee", 0),
+        undecided_minor=money.get("undecided", 0),
+        charged_back_minor=money.get("charged_back", 0),
+        withdrawn_minor=money.get("withdrawn", 0),
+        donated_minor=money.get("donated", 0),
+    )
+
+
 class SummaryOperations:
     def __init__(
         self,
@@ -146,7 +168,8 @@ class SummaryOperations:
     async def summary(self, cached_event: CachedEvent) -> EventSummary:
         event = cached_event.event
         orders = await self._orders.of_event(event.id)
-        counts, totals = orders.totals, await self._people.suspicious(event, orders)
+        counts = orders.totals
+        suspicious_totals = await self._people.suspicious(event, orders)
         tags = await self._people.tags(event, orders)
         ticket_types = event.spec.ticket_types
         tickets = [
@@ -157,44 +180,33 @@ class SummaryOperations:
         ]
         payments = None
         if counts["payments"] or counts["money"].keys() & {"priced", "withdrawn"}:
-            # The names are in the order of the fields of `PaymentTotals`.
-            paid, due, refund, *others = (
-                counts["money"].get(name, 0)
-                for name in (
-                    "paid",
-                    "due",
-                    "refund",
-                    "returned",
-                    "returnable",
-                    "payers",
-                    "fee",
-                    "undecided",
-                    "charged_back",
-                    "withdrawn",
-                    "donated",
-                )
-            )
-            payments = PaymentTotals(
-                ticket_types[0].currency, paid, due, refund, counts["payments"], counts["received"], *others
-            )
+            payments = _payment_totals(ticket_types[0].currency, counts)
         hours = [
             HourTotal(format_timestamp(int(hour) * HOUR_MS), count, counts["ticket_hours"].get(hour, 0))
             for hour, count in counts["hours"].items()
         ]
         groups = [
             SuspiciousOrders(group.id, group.reason, len(group.registrations), group.ticket_count)
-            for group in totals.suspicious
+            for group in suspicious_totals.suspicious
         ]
         bounced = await self._people.bounces.bounced_registrations(event.id)
         view = await self._queries.event(event.id)
         counters = Counters({}) if view is None else view.counters
         summary = EventSummary(
-            event.id, totals.complete and tags is not None, counts["registrations"], tickets, payments, hours,
-            tags or {}, len(bounced), await orders.duplicates(),
-            sum(group.orders for group in groups), sum(group.ticket_count for group in groups),
-            groups[: _SUSPICIOUS_GROUPS_SHOWN],
-            counters.turned_away(self._clock.now_ms()),
-        )  # fmt: skip
+            event=event.id,
+            complete=suspicious_totals.complete and tags is not None,
+            registrations=counts["registrations"],
+            tickets=tickets,
+            payments=payments,
+            hours=hours,
+            tags=tags or {},
+            returned_mails=len(bounced),
+            registered_twice=await orders.duplicates(),
+            suspicious_orders=sum(group.orders for group in groups),
+            suspicious_tickets=sum(group.ticket_count for group in groups),
+            suspicious_groups=groups[:_SUSPICIOUS_GROUPS_SHOWN],
+            turned_away=counters.turned_away(self._clock.now_ms()),
+        )
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
         if event.spec.draw is not None:
             summary.draw = DrawTotals(counters.has_entries, counts["entered"])

@@ -27,7 +27,8 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
     can still be asked to confirm their address. A network whose buyers have mostly confirmed is assumed to be
     a school or company, and is not reported.
     """
-    by_network, by_mailbox = (defaultdict[str, list[Registration]](list) for _ in range(2))
+    by_network = defaultdict[str, list[Registration]](list)
+    by_mailbox = defaultdict[str, list[Registration]](list)
     verified = defaultdict[str, set[str]](set)
     for registration, mailbox in orders:
         origin = registration.origin

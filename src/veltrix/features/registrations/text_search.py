@@ -1,7 +1,8 @@
 """Searches the texts, notes and tags of orders in a cache, because the database has them only encrypted.
 
-Before each search, the cache reads the order rows and notes that have changed. An erasure discards the
-event's part of the cache.
+Each order has a row in the database with an encrypted search text: its names, addresses, answers and codes.
+Before each search, the cache decrypts the rows and notes that have changed. An erasure discards the event's
+part of the cache. The caller is `People`, which answers an organizer's queries.
 """
 
 from __future__ import annotations
@@ -90,6 +91,7 @@ class _CachedEvent:
             self.labels, self.labels_version = answer_labels(event.spec.form), event.version
 
     def needs_marks(self, row: TextRow) -> bool:
+        """Whether the row's text needs markers for answers or invoices (see `search_patterns.py`)."""
         return bool(self.labels or row.labels & Label.INVOICED.value)
 
     def add_note(self, change: NoteChange) -> None:
@@ -121,7 +123,8 @@ class TextSearch:
         deadline_s = now_s() + wait_s
         has_rows = await self._orders.try_catch_up(sorted(set(map(partition_of, events))))
         cached = await self._with_notes(organizer, events)
-        matcher, found = _Matcher(text, tags), {}
+        matcher = _Matcher(text, tags)
+        found = {}
         for position, event in enumerate(events):
             if not has_rows:
                 cached[event] = await self._without_rows(organizer, event)
@@ -175,7 +178,8 @@ class TextSearch:
         versions = await self._ports.order_rows.versions(events)
         cached = {}
         for event in reversed(events):  # the first is evicted last
-            version, entry = versions.get(event, RowsVersion()), self._events.pop(event, None)
+            version = versions.get(event, RowsVersion())
+            entry = self._events.pop(event, None)
             # Start afresh after an erasure, even an unpublished one, and after a restore, which lowers the
             # version.
             if entry is None or version.erasure_seq != entry.stored.erasure_seq or version < entry.stored:
@@ -228,6 +232,7 @@ class TextSearch:
             if row.text and (row.text.has_marks or not cached[row.event].needs_marks(row))
         ]
         texts = await decrypt_texts(self._ports.vault, usable)
+        # Compute the missing and unusable texts. A row without labels belongs to a removed order.
         unwritten = [row for row in rows if row.labels and row.registration not in texts]
         for event, of_event in groupby(unwritten, attrgetter("event")):
             orders = await read_orders(
@@ -261,7 +266,9 @@ class _Matcher:
         self._tags = set(map(fold_name, tags))
 
     async def find(self, entry: _CachedEvent) -> Matches:
-        texts, matches, is_complete = list(entry.texts.values()), [], entry.is_complete
+        # Take a snapshot, because another search may extend the entry while this one yields.
+        texts, is_complete = list(entry.texts.values()), entry.is_complete
+        matches = []
         for start in range(0, len(texts), _SEARCH_ROWS_AT_ONCE):
             matches += self._among(texts[start : start + _SEARCH_ROWS_AT_ONCE], entry)
             await asyncio.sleep(0)

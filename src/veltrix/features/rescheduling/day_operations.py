@@ -26,7 +26,7 @@ from veltrix.domain.rules.events import with_changed_day
 from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
 from veltrix.domain.slots.schedule import attends_day, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.statement import remainder_refund_minor, statement_of, with_changed_tickets
+from veltrix.domain.statement import Statement, remainder_refund_minor, statement_of, with_changed_tickets
 from veltrix.domain.validation.event import Fault
 from veltrix.domain.values import replace
 from veltrix.features.bulk.actions import OnlineRefundProblems
@@ -150,10 +150,8 @@ class DayOperations:
             envelope.id, envelope.fingerprint
         ):
             return await self._submitter.decided_response(request, earlier_decision)
-        if cached_event.event.status not in (
-            EventStatus.CANCELLED,
-            EventStatus.ENDED,
-        ):  # the decider refuses these
+        # The decider refuses a change to a cancelled or ended event, so that needs no preparation.
+        if cached_event.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):
             spec = self._validate_change(cached_event.event, command)
             # Keep the check-in staff's links valid until the event's new end.
             await self._helper_links.extend_link_retention(cached_event.event, spec.planned_end_ms())
@@ -175,9 +173,10 @@ class DayOperations:
         result = with_changed_day(event.spec, command, self._clock.now_ms())
         if isinstance(result, Fault):
             raise invalid_body(FieldFault(_JSON_POINTERS.get(result.field, ""), result.code, result.params))
-        for name in ("starts_local", "ends_local") if isinstance(command, MoveDay) else ():
-            if is_skipped_time(getattr(command, name), event.spec.time_zone):
-                raise invalid_body(FieldFault(_JSON_POINTERS[name], "skipped_time"))
+        if isinstance(command, MoveDay):
+            for name in ("starts_local", "ends_local"):
+                if is_skipped_time(getattr(command, name), event.spec.time_zone):
+                    raise invalid_body(FieldFault(_JSON_POINTERS[name], "skipped_time"))
         return result
 
     @Operation(
@@ -247,15 +246,17 @@ class DayOperations:
         async for registration in rows_of(
             registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)
         ):
-            if impact.from_day and (
-                refund_minor := remainder_refund_minor(event, registration, impact.from_day)
-            ):
+            refund_minor = (
+                remainder_refund_minor(event, registration, impact.from_day) if impact.from_day else 0
+            )
+            if refund_minor:
                 unsent_minor = min(
                     refund_minor, unsent_refunds.unsendable_minor(registration, cancelled=True)
                 )
                 impact.unsent_minor += unsent_minor
                 impact.refund_minor += refund_minor - unsent_minor
-                impact.refunded_registrations += refund_minor > unsent_minor
+                if refund_minor > unsent_minor:
+                    impact.refunded_registrations += 1
             impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in registration.tickets())
             impact.unused_refund_minor += remainder_refund_minor(event, registration, "")
             if registration.account and registration.account.disputes and is_cancelled_midway(event):
@@ -331,29 +332,32 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
     if not attends_day(event.spec, day, registration):
         return
     impact.people += len(all_addressees(registration, NoticeKind.DAY_CANCELLED))
-    impact.paid_elsewhere += registration.has_paid_elsewhere()
+    if registration.has_paid_elsewhere():
+        impact.paid_elsewhere += 1
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.places(with_ended=True))
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
     slot_prices = _ticket_prices(registration, tickets_in_slots(registration, day_slots))
     day_ticket_prices = _ticket_prices(registration, tickets_on_refunded_days(spec, registration))
-    if all_reductions := pending_reductions(spec, day, registration) | day_ticket_prices | slot_prices:
-        before = statement_of(event, registration)
-        after_slot_refunds, after_all_refunds = (
-            statement_of(
-                event,
-                with_changed_tickets(event, registration, partial(apply_reduction, reductions=reductions)),
-            )
-            if reductions
-            else before
-            for reductions in (slot_prices, all_reductions)
-        )
-        refund_minor = max(0, after_all_refunds.refundable_minor - after_slot_refunds.refundable_minor)
-        impact.currency = before.currency
-        impact.slots_refund_minor += max(0, after_slot_refunds.refundable_minor - before.refundable_minor)
-        impact.refund_minor += refund_minor
-        impact.refunded_registrations += bool(refund_minor)
-        impact.waived_minor += after_slot_refunds.due_minor - after_all_refunds.due_minor
+    all_reductions = pending_reductions(spec, day, registration) | day_ticket_prices | slot_prices
+    if not all_reductions:
+        return
+    before = statement_of(event, registration)
+    after_slot_refunds = _statement_after(event, registration, slot_prices) if slot_prices else before
+    after_all_refunds = _statement_after(event, registration, all_reductions)
+    refund_minor = max(0, after_all_refunds.refundable_minor - after_slot_refunds.refundable_minor)
+    impact.currency = before.currency
+    impact.slots_refund_minor += max(0, after_slot_refunds.refundable_minor - before.refundable_minor)
+    impact.refund_minor += refund_minor
+    if refund_minor:
+        impact.refunded_registrations += 1
+    impact.waived_minor += after_slot_refunds.due_minor - after_all_refunds.due_minor
+
+
+def _statement_after(event: Event, registration: Registration, reductions: dict[int, int]) -> Statement:
+    """Return the registration's totals if its prices were lowered by these amounts, by ticket number."""
+    reduced = with_changed_tickets(event, registration, partial(apply_reduction, reductions=reductions))
+    return statement_of(event, reduced)
 
 
 def _ticket_prices(registration: Registration, numbers: set[int]) -> dict[int, int]:

@@ -22,7 +22,10 @@ def moved_times(
     for (kind, name, old_ms), (_, _, new_ms) in zip(
         _times(before.spec, language), _times(after.spec, language), strict=True
     ):
-        if old_ms and new_ms and (old_ms != new_ms or (kind == "opening" and old_ms > now_ms)):
+        if not (old_ms and new_ms):
+            continue
+        is_future_opening = kind == "opening" and old_ms > now_ms
+        if old_ms != new_ms or is_future_opening:
             yield MovedTime(kind, name, format_timestamp(old_ms), format_timestamp(new_ms))
     planned = replace(before, spec=before.spec.as_planned())
     for message in messages:
@@ -53,7 +56,11 @@ def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | Non
             instant_ms(item_start(spec, item).isoformat(), spec.time_zone),
         )
     for owner, window in sale_windows(spec):
-        name = owner.title.best(language) if isinstance(owner, TicketType) else owner.label if owner else ""
+        name = ""  # the event's own sale window has no owner
+        if isinstance(owner, TicketType):
+            name = owner.title.best(language)
+        elif owner:
+            name = owner.label
         yield "opening", name, window.opens_ms
         yield "closing", name, window.closes_ms
     for check_in_list in spec.check_in_lists:
@@ -66,7 +73,8 @@ def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | Non
     yield "draw", "", spec.draw.closes_ms if spec.draw else None
     for hours in cancellation_hours(spec):
         yield "cancellation", "", spec.planned_start_ms() - hours * HOUR_MS
-    for hours in limits.REMINDERS_DEFAULT_H if spec.reminders is None else spec.reminders:
+    reminder_hours = limits.REMINDERS_DEFAULT_H if spec.reminders is None else spec.reminders
+    for hours in reminder_hours:
         yield "reminder", "", spec.planned_start_ms() - hours * HOUR_MS
 
 

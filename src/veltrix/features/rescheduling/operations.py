@@ -188,14 +188,16 @@ class RescheduleOperations:
         spec = await self._new_spec(cached_event, body)
         if request.series and spec.series:
             spec = replace(spec, series=replace(spec.series, told=request.series.told))
+        rescheduling = Rescheduling(revalidates=False, reopens=False)
+        if isinstance(body, RescheduleBody):
+            rescheduling = Rescheduling(body.revalidate_tickets, body.reopen)
+        should_notify = body.notify and _affects_ticket_holders(event.spec, spec)
         command = ChangeEvent(
             spec,
             event.version,
             sanitize_line(" ".join(body.change_note.split())) or UNSET,
-            silent=not (body.notify and _affects_ticket_holders(event.spec, spec)) or UNSET,
-            rescheduling=Rescheduling(body.revalidate_tickets, body.reopen)
-            if isinstance(body, RescheduleBody)
-            else Rescheduling(revalidates=False, reopens=False),
+            silent=UNSET if should_notify else True,
+            rescheduling=rescheduling,
         )
         # Keep the check-in staff's links valid until the event's new end.
         awaited_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else 0
@@ -288,9 +290,8 @@ class RescheduleOperations:
     ) -> RescheduleImpact:
         """Preview a request. Raises `Problem`."""
         has_rules = partial(self._submitter.gateway.has_rules, cached_event.partition)
-        if not await has_rules(
-            (Fix.POSTPONEMENT if isinstance(body, PostponeBody) else Fix.RESCHEDULING).since
-        ):
+        required_fix = Fix.POSTPONEMENT if isinstance(body, PostponeBody) else Fix.RESCHEDULING
+        if not await has_rules(required_fix.since):
             raise Problem("upgrade_in_progress")
         event = cached_event.event
         old_spec = cached_event.event.spec
@@ -350,15 +351,16 @@ class RescheduleOperations:
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             people = len(all_addressees(order, NoticeKind.EVENT_CHANGED))
             impact.people += people
-            impact.calendars += (
-                people if order.status is RegistrationStatus.CONFIRMED and order.tickets() else 0
-            )
+            if order.status is RegistrationStatus.CONFIRMED and order.tickets():
+                impact.calendars += people
             impact.bookings += sum(
                 row_key_of(ticket.slot) in moved_row_keys for ticket in order.places() if ticket.slot
             )
             impact.used_tickets += sum(any(map(ticket.is_checked_in, days)) for ticket in order.tickets())
-            impact.payment_deadlines += rescheduled_order(event, order) != order
-            impact.refund_minor += granted_refund_minor(cancelled_event, order) if offers_refund else 0
+            if rescheduled_order(event, order) != order:
+                impact.payment_deadlines += 1
+            if offers_refund:
+                impact.refund_minor += granted_refund_minor(cancelled_event, order)
 
     async def step(self, context: JobContext[RescheduleParams, RescheduleProgress]) -> NextStep:
         """Wait until the event has been rescheduled, then update one page of orders per step."""
@@ -369,11 +371,10 @@ class RescheduleOperations:
         cached_event = await self._event_cache.latest(context.event)
         if cached_event.event.moves.rescheduled_ms == context.params.previous_ms:
             progress.waits += 1
-            return (
-                At(self._clock.now_ms() + (_FIRST_WAIT_MS << (progress.waits - 1)))
-                if progress.waits <= _WAITS_MAX
-                else Step.DONE
-            )
+            if progress.waits > _WAITS_MAX:
+                return Step.DONE
+            wait_ms = _FIRST_WAIT_MS * 2 ** (progress.waits - 1)
+            return At(self._clock.now_ms() + wait_ms)
         if progress.after < 0:
             await self._messages.set_aside_missed(cached_event.event)
         page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE_SIZE)
@@ -457,11 +458,9 @@ def _affects_ticket_holders(old_spec: EventSpec, new_spec: EventSpec) -> bool:
     """Whether the change affects ticket holders. If all tickets are for slots, only moved slots count."""
     if (old_spec.postponed_ms, old_spec.time_zone) != (new_spec.postponed_ms, new_spec.time_zone):
         return True
-    has_new_time = (old_spec.starts_local, old_spec.ends_local) != (
-        new_spec.starts_local,
-        new_spec.ends_local,
-    )
-    return bool(moved_rows(old_spec, new_spec)) if has_only_slots(new_spec) else has_new_time
+    if has_only_slots(new_spec):
+        return bool(moved_rows(old_spec, new_spec))
+    return old_spec.starts_local != new_spec.starts_local or old_spec.ends_local != new_spec.ends_local
 
 
 def _sale_deadlines(spec: EventSpec) -> set[int | None]:

@@ -135,13 +135,12 @@ class SlotOperations:
             )
         ]
         people = await decrypt_registrations(self._vault, with_slots)
-        by_position = {
-            position: booking
-            for registration, personal_data in zip(with_slots, people, strict=True)
-            for booking in _bookings(event, registration, personal_data, with_ended=with_ended)
-            if booking.slot.startswith(prefix)
-            and (position := registration.arrival * _CURSOR_BASE + booking.ticket_number) > cursor
-        }
+        by_position = {}
+        for registration, personal_data in zip(with_slots, people, strict=True):
+            for booking in _bookings(event, registration, personal_data, with_ended=with_ended):
+                position = registration.arrival * _CURSOR_BASE + booking.ticket_number
+                if booking.slot.startswith(prefix) and position > cursor:
+                    by_position[position] = booking
         page = sorted(by_position)[:limit]
         next_position = registrations[limit].arrival * _CURSOR_BASE if len(registrations) > limit else None
         if len(by_position) > limit:
@@ -301,6 +300,9 @@ def _bookings(
         checked_in_lists = {visits.list_key for visits in ticket.visits or ()}
         for slot_ticket, slot in slot_tickets:
             has_ended = not slot_ticket.active or registration.status not in ACTIVE
+            is_checked_in = ticket.checked_in_ms is not None
+            if slot_ticket.addon:
+                is_checked_in = slot.row.key in checked_in_lists
             yield SlotBooking(
                 slot.key,
                 registration.id,
@@ -308,9 +310,7 @@ def _bookings(
                 attendee.name if attendee else None,
                 ended=has_ended or UNSET,
                 waiting=not has_ended and not (slot_ticket.has_place and registration.status in SEATED),
-                checked_in=slot.row.key in checked_in_lists
-                if slot_ticket.addon
-                else ticket.checked_in_ms is not None,
+                checked_in=is_checked_in,
                 overlaps=[other.key for other in overlapping_slots(event.spec, registration, slot_ticket)],
                 refund_minor=_paid_minor(registration, [slot_ticket] if slot_ticket.addon else tickets),
             )

@@ -88,11 +88,8 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
     starts = expand_recurrence(
         series.calendar, series.zone, series_local_now(series, now_ms), limits.SERIES_AHEAD_DAYS
     )
-    new_starts = [
-        at
-        for start in starts[: limits.SERIES_DATES_MAX]
-        if (at := f"{start:{LOCAL_TIME_FORMAT}}") not in known_starts
-    ]
+    planned_starts = [f"{start:{LOCAL_TIME_FORMAT}}" for start in starts[: limits.SERIES_DATES_MAX]]
+    new_starts = [at for at in planned_starts if at not in known_starts]
     if not new_starts:
         return series
     # `at` is the start according to the recurrence. The actual start differs if the series was moved.
@@ -101,9 +98,8 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
         for number, at in enumerate(new_starts, series.next_number)
     ]
     # The list has room for as many past occurrences as planned ones. Older ones drop out; their events stay.
-    occurrences = sorted([*series.dates, *added], key=lambda occurrence: occurrence.at)[
-        -2 * limits.SERIES_DATES_MAX :
-    ]
+    by_planned_start = sorted([*series.dates, *added], key=lambda occurrence: occurrence.at)
+    occurrences = by_planned_start[-2 * limits.SERIES_DATES_MAX :]
     return msgspec.structs.replace(
         series, dates=occurrences, next_number=series.next_number + len(new_starts)
     )
@@ -400,9 +396,8 @@ class OccurrenceGenerator:
             # Slots that were cancelled at an adopted event are not in the template. The fingerprint ignores
             # those cancellations, so that they count as an edit of this occurrence.
             spec = with_open_slots(view.event.spec) if occurrence.event else view.event.spec
-            return Occurrence(occurrence.number, occurrence.at, event_id, spec_fingerprint(spec)).synced_with(
-                view.event
-            )
+            with_event = Occurrence(occurrence.number, occurrence.at, event_id, spec_fingerprint(spec))
+            return with_event.synced_with(view.event)
         except Problem as problem:
             if problem.is_retryable:
                 raise  # the step is retried

@@ -1,7 +1,8 @@
 """Decides which scheduled messages and which print design belong to a series, and so to its new dates.
 
-Organizers edit these records at single dates. So a record counts as the series' own if the series' last dates
-share it.
+Organizers create and edit these records for single dates, never for the series. So a record is considered
+part of the series if most of the last dates have an equal one, that is, one with the same fingerprint (hash).
+`OccurrenceGenerator` copies these records to each new date.
 """
 
 from __future__ import annotations
@@ -32,13 +33,15 @@ async def series_records(queries: Queries, copier: RecordCopier, series: Series)
     advertisements = [message.value.body.texts for message in messages if message.value.body.earlier]
 
     def is_shared(fingerprint: str) -> bool:
-        count, half = counts[fingerprint], len(by_date) / 2
-        return count >= half if fingerprint in series.first_records else count > max(1, half)
+        half = len(by_date) / 2
+        if fingerprint in series.first_records:
+            return counts[fingerprint] >= half
+        return counts[fingerprint] > max(1, half)
 
-    return {
-        fingerprint: record
-        for records in by_date
-        for fingerprint, record in records.items()
-        if is_shared(fingerprint)
-        if not (isinstance(record, PlannedMessage) and record.body.texts in advertisements)
-    }
+    shared_records = {}
+    for records in by_date:
+        for fingerprint, record in records.items():
+            is_advertisement = isinstance(record, PlannedMessage) and record.body.texts in advertisements
+            if is_shared(fingerprint) and not is_advertisement:
+                shared_records[fingerprint] = record
+    return shared_records

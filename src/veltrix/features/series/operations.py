@@ -321,10 +321,8 @@ class SeriesOperations:
             return
         cached_event = await self._event_cache.latest(sale_event_id)
         command_name = f"dissolve/{view.event.version}"
-        if (
-            await self._system_commands.submit_named(cached_event, CloseEvent(), "series", command_name)
-            is None
-        ):
+        decided = await self._system_commands.submit_named(cached_event, CloseEvent(), "series", command_name)
+        if decided is None:
             raise Problem("overloaded").retry_after(5)
 
     @Operation(
@@ -351,13 +349,14 @@ class SeriesOperations:
                 raise invalid_query(name, "no_day")
         cursor_position = parse_cursor(query, "series-dates", record.id, str) or ""
         # Local times are compared as text, and "T99" sorts after every time of the last day.
-        matching = sorted(
-            (position, occurrence)
-            for occurrence in series.dates
-            if "from" not in query or occurrence.is_upcoming_at(query["from"])
-            if "to" not in query or not occurrence.is_upcoming_at(query["to"] + "T99")
-            if (position := f"{occurrence.starts} {occurrence.number:09}") > cursor_position
-        )
+        matching = []
+        for occurrence in series.dates:
+            is_too_early = "from" in query and not occurrence.is_upcoming_at(query["from"])
+            is_too_late = "to" in query and occurrence.is_upcoming_at(query["to"] + "T99")
+            position = f"{occurrence.starts} {occurrence.number:09}"
+            if position > cursor_position and not (is_too_early or is_too_late):
+                matching.append((position, occurrence))
+        matching.sort()
         page = matching[:limit]
         next_cursor = encode_cursor("series-dates", record.id, page[-1][0]) if len(matching) > limit else None
         unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}

@@ -54,13 +54,17 @@ def describe_recurrence(recurrence: Recurrence, language: str) -> str:
         return wording.text("days", count=interval)
     if pattern.frequency == "WEEKLY":
         return wording.weekly(pattern, interval, WEEKDAY_CODES.index(parts.get("WKST", "MO")))
-    text = (wording.monthly if pattern.frequency == "MONTHLY" else wording.yearly)(pattern, interval)
+    if pattern.frequency == "MONTHLY":
+        text = wording.monthly(pattern, interval)
+    else:
+        text = wording.yearly(pattern, interval)
     return text[0].upper() + text[1:]
 
 
 def name_position(position: int, language: str) -> str:
     """The word for a position in the month, such as “third” or “last”."""
-    return str(texts(language, "series")["positions" if position > 0 else "from_end"][abs(position) - 1])
+    names = texts(language, "series")["positions" if position > 0 else "from_end"]
+    return str(names[abs(position) - 1])
 
 
 class _Wording:
@@ -189,10 +193,10 @@ def shift_recurrence(recurrence: Recurrence, occurrences: Iterable[tuple[str, st
     offsets = Counter(
         datetime.fromisoformat(starts) - datetime.fromisoformat(at) for at, starts in occurrences
     )
-    starts = shift_local_time(recurrence.starts, max(offsets, key=offsets.__getitem__, default=timedelta()))
-    shift_days = (
-        datetime.fromisoformat(starts).date() - datetime.fromisoformat(recurrence.starts).date()
-    ).days
+    most_common_offset = max(offsets, key=lambda offset: offsets[offset], default=timedelta())
+    starts = shift_local_time(recurrence.starts, most_common_offset)
+    old_day = datetime.fromisoformat(recurrence.starts).date()
+    shift_days = (datetime.fromisoformat(starts).date() - old_day).days
     if not shift_days or not recurrence.rule:
         return Recurrence(starts, recurrence.rule)
     if "MONTH" in recurrence.rule:
@@ -200,11 +204,8 @@ def shift_recurrence(recurrence: Recurrence, occurrences: Iterable[tuple[str, st
     # Shift the start of the week (WKST) too, so that a fortnightly rule groups the same days into a week.
     rule = join_rule({"WKST": "MO"} | split_rule(recurrence.rule))
     weekday_regex = rf"\b(?:{'|'.join(WEEKDAY_CODES)})\b"
-    return Recurrence(
-        starts,
-        re.sub(
-            weekday_regex,
-            lambda match: WEEKDAY_CODES[(WEEKDAY_CODES.index(match[0]) + shift_days) % len(WEEKDAY_CODES)],
-            rule,
-        ),
-    )
+
+    def shifted_weekday(code: re.Match[str]) -> str:
+        return WEEKDAY_CODES[(WEEKDAY_CODES.index(code[0]) + shift_days) % len(WEEKDAY_CODES)]
+
+    return Recurrence(starts, re.sub(weekday_regex, shifted_weekday, rule))

@@ -29,20 +29,26 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
         return own
     if own == before:
         return after
-    if all(
-        isinstance(version, dict) and "default" not in version for version in versions
-    ) and not _have_conflicting_starts(versions):
-        # Keep the fields that either side added. Drop those that either side removed, with one exception.
+    are_objects = all(isinstance(version, dict) and "default" not in version for version in versions)
+    if are_objects and not _have_conflicting_starts(versions):
         return {
             name: merged(before.get(name), after.get(name), own.get(name), keeps_own=keeps_own)
             for name in after | own
-            if name not in before
-            or (name in own and (name in after or (keeps_own and _outlasts_removal(before[name], own[name]))))
+            if _keeps_field(name, before, after, own, keeps_own=keeps_own)
         }
     if all(isinstance(version, list) for version in versions) and not any(map(_is_sequence, versions)):
         aligned = (_aligned(before, version) for version in versions)
         return list(merged(*aligned, keeps_own=keeps_own).values())
     return own if keeps_own else after
+
+
+def _keeps_field(name: Any, before: Any, after: Any, own: Any, *, keeps_own: bool) -> bool:
+    """Keep the fields that either side added. Drop those that either side removed, with one exception."""
+    if name not in before:
+        return True
+    if name not in own:
+        return False
+    return name in after or (keeps_own and _outlasts_removal(before[name], own[name]))
 
 
 def _outlasts_removal(before: Any, own: Any) -> bool:
@@ -100,7 +106,8 @@ def _aligned(before: list[Any], entries: list[Any]) -> dict[object, Any]:
     repetitions = Counter[str]()
     aligned: dict[object, Any] = {}
     for index, entry in enumerate(entries):
-        repetitions[identity := str(_identity(entry))] += 1
+        identity = str(_identity(entry))
+        repetitions[identity] += 1
         aligned[positions.get(index, (identity, repetitions[identity]))] = entry
     return aligned
 
@@ -143,11 +150,12 @@ def _merged_parts(
 ) -> tuple[_Part, ...]:
     """Merge sections or rows by name. A part that only `own` has added keeps its position."""
     before, after, own = ({part.name: part for part in parts} for parts in versions)
-    parts = [
-        merge(before[name], part, own[name]) if name in before else own.get(name, part)
-        for name, part in after.items()
-        if name in own or name not in before
-    ]
+    parts = []
+    for name, part in after.items():
+        if name not in before:  # the change has added it
+            parts.append(own.get(name, part))
+        elif name in own:
+            parts.append(merge(before[name], part, own[name]))
     for position, part in enumerate(own.values()):
         if part.name not in before and part.name not in after:
             parts.insert(position, part)

@@ -8,7 +8,7 @@ registration, after which newly generated occurrences open too. A background job
 from __future__ import annotations
 
 import asyncio
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Meta
@@ -147,24 +147,23 @@ class SeriesUpdateOperations:
         )
         series = (await self._store.find(key.organizer, series_id)).value
         # The preview does not flag occurrences that have dropped out of the schedule (`extra`).
-        occurrences = [
-            (item.manually_edited, occurrence_out(series, item.occurrence, item.view, now_ms, extra=False))
-            for item in affected
-        ]
-        cancels = action is What.CANCEL
+        included, skipped = [], []
+        for item in affected:
+            date_out = occurrence_out(series, item.occurrence, item.view, now_ms, extra=False)
+            if item.manually_edited and action is not What.CANCEL:
+                skipped.append(date_out)
+            else:
+                included.append(date_out)
+        corrected_invoices = 0
+        if "categories" in old_values:
+            corrected_invoices = await self.updates.count_corrected_invoices(series, query["event"], affected)
         return LaterDates(
             fields=list(old_values),
             before=old_values,
-            dates=[
-                occurrence for manually_edited, occurrence in occurrences if cancels or not manually_edited
-            ],
-            by_hand=[
-                occurrence for manually_edited, occurrence in occurrences if manually_edited and not cancels
-            ],
-            mails=cancels or bool(NOTIFIED_FIELDS & set(old_values)),
-            corrected_invoices=await self.updates.count_corrected_invoices(series, query["event"], affected)
-            if "categories" in old_values
-            else 0,
+            dates=included,
+            by_hand=skipped,
+            mails=action is What.CANCEL or bool(NOTIFIED_FIELDS & set(old_values)),
+            corrected_invoices=corrected_invoices,
         )
 
     @Operation(
@@ -236,6 +235,7 @@ class SeriesUpdateOperations:
             first_update = await self.updates.update_first(
                 key, series_id, body.event, change, idempotency_key, request.language
             )
+        refund_scope: Literal["tickets", "everything"] = "tickets" if body.keep_donations else "everything"
         job_id = job_id or await self.updates.start(
             key.organizer,
             series_id,
@@ -243,7 +243,7 @@ class SeriesUpdateOperations:
             body.what,
             Inclusion(also=body.also, merge=body.merge),
             job_key,
-            refund=("tickets" if body.keep_donations else "everything") if body.refund else None,
+            refund=refund_scope if body.refund else None,
             first=first_update,
             all_upcoming=body.all_upcoming,
             full_refund=body.full_refund is not False,

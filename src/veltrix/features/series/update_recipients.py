@@ -122,11 +122,12 @@ class UpdateRecipients:
                         people += await self._previous_holders(booked)
                     for person, attendee_occurrence in people:
                         has_link = any(entry.join_url for entry in attendee_occurrence.calendar)
-                        if person.email and (has_link or not (only_link and view.event.spec.join_url)):
-                            recipient = recipients.setdefault(
+                        is_irrelevant = only_link and view.event.spec.join_url and not has_link
+                        if person.email and not is_irrelevant:
+                            _, _, occurrences = recipients.setdefault(
                                 person.email.lower(), (person.name, person.locale, [])
                             )
-                            recipient[2].append(attendee_occurrence)
+                            occurrences.append(attendee_occurrence)
         for email, (name, locale, occurrences) in recipients.items():
             await context.throttle()
             await self._mails.notify(context.organizer, email, name, locale, action, occurrences, context.id)
@@ -152,23 +153,15 @@ class UpdateRecipients:
         if decrypted.person is not None:
             link = page(signer.link(registration.id, registration.holder))
             has_pass = await holds_pass(self._queries, self._vault, registration)
-            people.append(
-                (
-                    decrypted.person,
-                    booked._replace(link=link, holds_pass=has_pass, calendar=entries(None)),
-                )
-            )
+            for_contact = booked._replace(link=link, holds_pass=has_pass, calendar=entries(None))
+            people.append((decrypted.person, for_contact))
         for ticket in registration.guests():
             if (guest := decrypted.tickets.get(ticket.number)) is not None:
                 link = page(signer.ticket_link(registration.id, ticket.number, ticket.holder))
-                people.append(
-                    (
-                        guest,
-                        booked._replace(
-                            link=link, is_guest=True, refunds=False, calendar=entries(ticket.number)
-                        ),
-                    )
+                for_guest = booked._replace(
+                    link=link, is_guest=True, refunds=False, calendar=entries(ticket.number)
                 )
+                people.append((guest, for_guest))
         return people
 
     async def _previous_holders(self, booked: AttendeeOccurrence) -> list[tuple[Person, AttendeeOccurrence]]:

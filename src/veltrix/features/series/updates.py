@@ -167,23 +167,17 @@ class SeriesUpdates:
         other_upcoming = {occurrence.number for occurrence in upcoming} - {source.number}
         opens = action is What.OPEN
         affected = []
-        for candidate in upcoming if opens else series.dates:
+        candidates = upcoming if opens else series.dates
+        statuses = (EventStatus.DRAFT,) if opens else _EDITABLE_STATUSES
+        for candidate in candidates:
             in_range = opens or _is_in_range(candidate, source, action)
             in_range |= all_upcoming and candidate.number in other_upcoming
-            candidate_view = (
-                await self._queries.event(candidate.event) if in_range and candidate.event else None
-            )
-            if candidate_view is not None and candidate_view.event.status in (
-                (EventStatus.DRAFT,) if opens else _EDITABLE_STATUSES
-            ):
-                affected.append(
-                    AffectedOccurrence(
-                        occurrence=candidate,
-                        view=candidate_view,
-                        manually_edited=candidate.event != event
-                        and is_manually_edited(candidate, candidate_view),
-                    )
-                )
+            if not (in_range and candidate.event):
+                continue
+            view = await self._queries.event(candidate.event)
+            if view is not None and view.event.status in statuses:
+                is_edited = candidate.event != event and is_manually_edited(candidate, view)
+                affected.append(AffectedOccurrence(candidate, view, manually_edited=is_edited))
         return old_values, affected
 
     async def _with_current_dates(self, series: Series, source: str) -> Series:
@@ -226,8 +220,13 @@ class SeriesUpdates:
             and rates_of(old) != rates_of(new)
         }
         sale = await self._queries.event(series.pass_event) if series.pass_event else None
+        if not corrected:
+            return 0
+        views = [item.view for item in affected]
+        if sale is not None:
+            views.append(sale)
         count = 0
-        for view in filter(None, (*(item.view for item in affected), sale)) if corrected else ():
+        for view in views:
             types = view.event.spec.ticket_types
             keys = {
                 each.key
@@ -331,7 +330,8 @@ class SeriesUpdates:
         params.keep_donations = refund == "tickets" or UNSET
         params.full_refund = full_refund and (first is None or first.offers_full_refund)
         params.occurrences = _select(action, affected, inclusion)
-        params.merged_occurrences = [item.occurrence.number for item in affected if inclusion.merge]
+        if inclusion.merge:
+            params.merged_occurrences = [item.occurrence.number for item in affected]
         if action is not What.CANCEL:
             await self._describe_change(organizer, params, first, inclusion)
         if pending:
@@ -457,11 +457,8 @@ class SeriesUpdates:
             await context.throttle()
             occurrence = next((candidate for candidate in series.dates if candidate.number == number), None)
             # The result "changed" means that the occurrence could no longer be updated.
-            context.count(
-                "done"
-                if occurrence is not None and await self._update_occurrence(context, series, occurrence)
-                else "changed"
-            )
+            is_updated = occurrence is not None and await self._update_occurrence(context, series, occurrence)
+            context.count("done" if is_updated else "changed")
         if remaining:
             return Step.CONTINUE
         # A reaction would refresh the dates later, but a client expects them as soon as the job is done.
@@ -488,11 +485,9 @@ class SeriesUpdates:
     async def _follows_message(self, context: UpdateContext) -> bool:
         """Return whether an earlier message to an updated occurrence is still being queued."""
         for event, version in (await self._barriers.versions(context.organizer)).items():
-            view = (
-                await self._queries.event(event)
-                if event in (context.progress.previous_starts or ())
-                else None
-            )
+            if event not in (context.progress.previous_starts or ()):
+                continue
+            view = await self._queries.event(event)
             if view is not None and view.event.version > version:
                 return True
         return False

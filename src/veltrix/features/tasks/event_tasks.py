@@ -116,10 +116,9 @@ class EventTaskFinder:
 
     async def _missing_files(self, event: Event) -> Task:
         """Return the task for orders that have yet to upload a file that the registration form asks for."""
-        orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
-        return Task.from_cases(
-            TaskKind.MISSING_FILES, event.id, [*reversed(orders)], _start_deadline_ms(event)
-        )
+        order_ids = [order async for order, file in active_files(self.ports, event, SEATED) if file.is_due]
+        newest_first = list(dict.fromkeys(order_ids))[::-1]
+        return Task.from_cases(TaskKind.MISSING_FILES, event.id, newest_first, _start_deadline_ms(event))
 
     async def _missing_answers(self, event: Event) -> Task:
         """Return the task for orders with an unused ticket that lacks an answer which its type requires."""
@@ -150,9 +149,8 @@ class EventTaskFinder:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""
         order_ids = await orders.ids(Label.TRANSFER)
         oldest = await self.ports.queries.registration(order_ids[-1]) if order_ids else None
-        return Task.from_cases(
-            TaskKind.TRANSFERS_OVERDUE, event.id, order_ids, (oldest.hold_deadline_ms or 0) if oldest else 0
-        )
+        deadline_ms = oldest.hold_deadline_ms if oldest else None
+        return Task.from_cases(TaskKind.TRANSFERS_OVERDUE, event.id, order_ids, deadline_ms or 0)
 
     async def _refunds(self, event: Event, orders: EventOrders) -> Task:
         """Return the task for refunds that the organizer owes.

@@ -96,13 +96,16 @@ class NotificationState(msgspec.Struct):
         previous_totals, self.sold = self.sold, {}
         for event, snapshot in listing.snapshots.items():
             view = listing.views[event]
-            after = self.sold[event] = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
+            taken, _ = occupancy(view)
+            tickets = taken - snapshot.test_tickets
+            totals = self.sold[event] = tickets, snapshot.paid_minor
             # The totals of an ended event are forgotten. If it is rescheduled, do not report them as new.
             has_moved = view.event.created_ms < self.summary_ms < view.event.moves.rescheduled_ms
-            before = previous_totals.get(event, after if has_moved else (0, 0))
+            tickets_before, paid_before_minor = previous_totals.get(event, totals if has_moved else (0, 0))
+            sale = Sale(event, tickets - tickets_before, snapshot.paid_minor - paid_before_minor)
             # Report nothing on the first call, or for an event that had ended by the last summary.
-            if after != before and 0 < self.summary_ms < view.event.spec.effective_end_ms():
-                sales.append(Sale(event, after[0] - before[0], after[1] - before[1]))
+            if (sale.tickets or sale.paid_minor) and 0 < self.summary_ms < view.event.spec.effective_end_ms():
+                sales.append(sale)
         self.summary_ms = now_ms
         return sorted(
             sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.planned_start_ms())

@@ -114,11 +114,9 @@ class TaskOperations:
     )
     async def list_tasks(self, request: HttpRequest, key: ApiKey, query: Query) -> OpenTasks:
         if event_id := query.get("event", ""):
-            view = (
-                await self.ports.queries.event(event_id)
-                if is_id(EVENT, event_id) and key.can_access_event(event_id)
-                else None
-            )
+            view = None
+            if is_id(EVENT, event_id) and key.can_access_event(event_id):
+                view = await self.ports.queries.event(event_id)
             if view is None or view.event.organizer != key.organizer:
                 raise Problem("unknown_event")
             listing = await self.tasks.of_event(view)
@@ -194,11 +192,14 @@ class TaskOperations:
             order for order_id in ids if (order := await self.ports.queries.registration(order_id))
         ]
         decrypted = await decrypt_registrations(self.ports.vault, registrations)
-        return [
-            FoundOrder(registration.id, registration.status, person.name, person.email)
-            for registration, data in zip(registrations, decrypted, strict=True)
-            if (person := next(filter(None, (data.person, *data.tickets.values())), None))
-        ]
+        found = []
+        for registration, data in zip(registrations, decrypted, strict=True):
+            people = [person for person in (data.person, *data.tickets.values()) if person]
+            if people:
+                found.append(
+                    FoundOrder(registration.id, registration.status, people[0].name, people[0].email)
+                )
+        return found
 
     async def _matching_invitations(self, event: Event, text: str) -> list[FoundInvitation]:
         """Return the invitations that match the search text and have not been accepted."""

@@ -260,7 +260,9 @@ class OrganizationTaskFinder:
         if not await self.invoice_details.exist(organizer):
             return
         details = await self.invoice_details.load(organizer)
-        for event in () if details.exempt or details.receipts else paid_events:
+        if details.exempt or details.receipts:
+            return
+        for event in paid_events:
             if event.status is EventStatus.OPEN and not _has_vat(event):
                 yield Task(TaskKind.NO_VAT, event.id)
 

@@ -71,7 +71,8 @@ def unbookable_rooms(spec: EventSpec) -> int:
             for size in range(1, min(largest_party, _ticket_limit(spec, ticket_types)) + 1):
                 if any(size - ticket_type.admits in reachable_sizes for ticket_type in ticket_types):
                     reachable_sizes.add(size)
-            count += max(reachable_sizes) < row.min_people
+            if max(reachable_sizes) < row.min_people:
+                count += 1
     return count
 
 

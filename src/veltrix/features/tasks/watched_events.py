@@ -28,15 +28,15 @@ class WatchedEvents:
         """
         queries, now_ms = self.ports.queries, self.ports.clock.now_ms()
         needing_attention, is_complete = await self.orders.events_needing_attention(organizer)
-        views = {
-            view.event.id: view
-            for query in (
-                EventQuery(organizer, UPCOMING),
-                EventQuery(organizer, FINISHED, ends_after_ms=now_ms - limits.TASK_WATCHED_MS),
-                EventQuery(organizer, PUBLISHED, EventOrder.ID, ids={*needing_attention, *with_tasks}),
-            )
-            async for view in find_events(queries, query)
-        }
+        event_queries = (
+            EventQuery(organizer, UPCOMING),
+            EventQuery(organizer, FINISHED, ends_after_ms=now_ms - limits.TASK_WATCHED_MS),
+            EventQuery(organizer, PUBLISHED, EventOrder.ID, ids={*needing_attention, *with_tasks}),
+        )
+        views = {}
+        for query in event_queries:
+            async for view in find_events(queries, query):
+                views[view.event.id] = view
         if (restore := await self.restores.last()) and now_ms < restore.holds_until_ms:
             # The events of the backup's time may have lost bank statements and invoices.
             for view in await recent_events(queries, EventQuery(organizer, FINISHED), restore.backup_ms):

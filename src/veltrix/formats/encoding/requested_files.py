@@ -72,7 +72,9 @@ def unanswered_by_ticket(form: Form, registration: Registration, data: PersonalD
     """The keys of the `ticket_type_questions` that lack an answer, by ticket number."""
     unanswered = dict[int, list[str]]()
     questions = ticket_type_questions(form)
-    for number, _, answers in answer_sets(registration, data) if questions else ():
+    if not questions:
+        return unanswered
+    for number, _, answers in answer_sets(registration, data):
         for question in _asked_questions(form, registration, number, answers):
             if number is not None and question in questions and not is_answered(question, answers):
                 unanswered.setdefault(number, []).append(question.key)

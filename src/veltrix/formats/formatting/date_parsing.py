@@ -155,7 +155,10 @@ def parse_clock(text: str) -> time | None:
     am_pm = match[3]
     if (hour, minute) > ((12, 59) if am_pm else (24, 0)):
         return None
-    return time(hour % 12 + 12 * (am_pm == "p") if am_pm else hour % 24, minute)
+    if not am_pm:
+        return time(hour % 24, minute)
+    afternoon_hours = 12 if am_pm == "p" else 0
+    return time(hour % 12 + afternoon_hours, minute)
 
 
 def is_ambiguous(cells: Iterable[str], default_order: DayMonth | None = None) -> bool:
@@ -170,7 +173,9 @@ def _infer_order(all_parts: Iterable[_DateParts], default_order: DayMonth | None
     evidence = {
         orders[0] for parts in all_parts if parts.order is None and len(orders := parts.orders()) == 1
     }
-    return evidence.pop() if len(evidence) == 1 else default_order if not evidence else None
+    if not evidence:
+        return default_order
+    return evidence.pop() if len(evidence) == 1 else None
 
 
 def _has_two_readings(parts: _DateParts) -> bool:

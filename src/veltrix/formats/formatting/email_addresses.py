@@ -131,7 +131,10 @@ def mailbox_of(text: str) -> str:
 
 def same_email(first: str, second: str) -> bool:
     """Whether two texts are the same address."""
-    return first == second or stored_email_forms(first)[:1] == stored_email_forms(second)[:1] != ()
+    if first == second:
+        return True
+    first_forms, second_forms = stored_email_forms(first), stored_email_forms(second)
+    return bool(first_forms and second_forms) and first_forms[0] == second_forms[0]
 
 
 # --- parsing ---

@@ -47,14 +47,12 @@ def _is_typo(typed: str, known: str) -> bool:
     first_difference = next(
         (index for index, letter in enumerate(shorter) if letter != longer[index]), len(shorter)
     )
+    # The parts from the first difference on.
+    shorter_rest, longer_rest = shorter[first_difference:], longer[first_difference:]
+    is_short_domain = len(known) <= _SHORT_DOMAIN_CHARS
     if len(typed) == len(known):
-        swapped = (
-            typed[first_difference : first_difference + 2]
-            == known[first_difference : first_difference + 2][::-1]
-            and typed[first_difference + 2 :] == known[first_difference + 2 :]
-        )
-        return swapped or (
-            len(known) > _SHORT_DOMAIN_CHARS
-            and typed[first_difference + 1 :] == known[first_difference + 1 :]
-        )
-    return len(known) > _SHORT_DOMAIN_CHARS and shorter[first_difference:] == longer[first_difference + 1 :]
+        is_swapped = shorter_rest[:2] == longer_rest[:2][::-1] and shorter_rest[2:] == longer_rest[2:]
+        is_replaced = shorter_rest[1:] == longer_rest[1:]
+        return is_swapped or (is_replaced and not is_short_domain)
+    is_missing_or_added = shorter_rest == longer_rest[1:]
+    return is_missing_or_added and not is_short_domain

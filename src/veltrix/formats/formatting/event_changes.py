@@ -73,7 +73,9 @@ def _main_move(reader_moves: Sequence[ScheduleMove], change: Change, spec: Event
 
     An add-on's slot qualifies only if the event consists entirely of slots.
     """
-    for move in reader_moves if change.time_zone == spec.time_zone else ():
+    if change.time_zone != spec.time_zone:
+        return None
+    for move in reader_moves:
         slot = find_slot(spec, move.new.key)
         is_side_activity = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
         if not is_side_activity and change.day in (None, slot.row.day if slot else move.new.key):

@@ -52,7 +52,10 @@ def build_calendar_entry(
         entry.add("description", join_url)
     entry.add("dtstart", utc_datetime(times_ms[0]))
     entry.add("dtend", utc_datetime(times_ms[1]))
-    entry.add("status", CANCELLED if cancelled else "TENTATIVE" if postponed else CONFIRMED)
+    if cancelled:
+        entry.add("status", CANCELLED)
+    else:
+        entry.add("status", "TENTATIVE" if postponed else CONFIRMED)
     entry.add("transp", "TRANSPARENT" if cancelled or postponed else "OPAQUE")
     entry.add("url", url)
     return entry

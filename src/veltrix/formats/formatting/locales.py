@@ -98,7 +98,12 @@ def format_date(
 @lru_cache(maxsize=512)
 def format_month(month: int, language: str, year: int | None = None, *, short: bool = False) -> str:
     """Format a stand-alone month name, which in languages such as Polish differs from that within a date."""
-    pattern = babel_locale(language).datetime_skeletons["yMMMM"] if year else "MMM" if short else "LLLL"
+    if year:
+        pattern = babel_locale(language).datetime_skeletons["yMMMM"]
+    elif short:
+        pattern = "MMM"
+    else:
+        pattern = "LLLL"
     return _apply(pattern, date(year or 1, month, 1), language)
 
 

@@ -152,7 +152,9 @@ def _escape_text(line: str) -> str:
             if text == "**":
                 closes = bold
                 bold = not closes and bool(after.strip())
-                return _PLACEHOLDER_LETTER + text if closes else text + _PLACEHOLDER_LETTER if bold else text
+                if closes:
+                    return _PLACEHOLDER_LETTER + text
+                return text + _PLACEHOLDER_LETTER if bold else text
             opens = bool(after.strip()) and not before.isalnum()
             closes = (italic or (bold and len(text) > 1)) and bool(before.strip()) and not after.isalnum()
             if opens or closes:

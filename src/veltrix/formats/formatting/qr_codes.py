@@ -358,7 +358,8 @@ def _data_modules(code: segno.QRCode) -> Iterator[tuple[int, int]]:
     upwards = True
     column = side - 1
     while column > 0:
-        column -= column == _TIMING_COLUMN
+        if column == _TIMING_COLUMN:
+            column -= 1
         for row in reversed(range(side)) if upwards else range(side):
             for x in (column, column - 1):
                 if kinds[row][x] in _DATA_MODULE_TYPES or (row, x) == (_FORMAT_ROW, side - _FORMAT_ROW - 1):

@@ -85,7 +85,8 @@ def regular_terms(
     if not registration.payment:
         return ""
     titles_by_terms = defaultdict[str, Counter[str]](Counter)
-    for item in registration.with_addons(ticket) if ticket else registration.priced_units():
+    items = registration.with_addons(ticket) if ticket else registration.priced_units()
+    for item in items:
         if item.has_place and not item.donation:
             titles_by_terms[terms_of(item)][ticket_kind_label(spec, item.kind, fmt)] += 1
     if len(titles_by_terms) <= 1:

@@ -49,11 +49,12 @@ def addon_row_labels(spec: EventSpec, addon: TicketType, fmt: Formatter) -> dict
 def short_addon_label(spec: EventSpec, kind: str, fmt: Formatter) -> str:
     """Label an add-on's `Ticket.kind`, without the time and place if no other slot has its title."""
     slot = find_slot(spec, split_ticket_kind_key(kind)[1])
-    if (
-        slot
-        and sum(item.slots.count for item in spec.programme if item.slots and item.title == slot.title) == 1
-    ):
-        return slot.title.best(fmt.language)
+    if slot:
+        slots_with_title = sum(
+            item.slots.count for item in spec.programme if item.slots and item.title == slot.title
+        )
+        if slots_with_title == 1:
+            return slot.title.best(fmt.language)
     return ticket_kind_label(spec, kind, fmt)
 
 

@@ -49,5 +49,6 @@ def typed_instant(text: str, zone: str, *, end_of_day: bool = False) -> str | No
 def resolve_period(day: date, begins: time, until: time, zone: str) -> Period:
     """The period from `begins` on this day until the clock next shows `until`."""
     starts_at = existing_time(datetime.combine(day, begins), zone)
-    ends_at = existing_time(datetime.combine(day + timedelta(days=until <= begins), until), zone)
+    end_day = day + timedelta(days=1) if until <= begins else day
+    ends_at = existing_time(datetime.combine(end_day, until), zone)
     return Period(starts_at, ends_at, (instant_ms(ends_at, zone) - instant_ms(starts_at, zone)) // 60_000)

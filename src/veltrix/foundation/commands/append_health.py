@@ -82,9 +82,8 @@ class AppendHealth:
         now_s = self.clock.monotonic_s()
         if error:
             self.error = error
-            self._check_failing_since_s = (
-                now_s if self._check_failing_since_s is None else self._check_failing_since_s
-            )
+            if self._check_failing_since_s is None:
+                self._check_failing_since_s = now_s
             return
         self._check_failing_since_s = None
         if self._is_unready and now_s - self._last_failure_s >= APPENDS_RETRY_S:

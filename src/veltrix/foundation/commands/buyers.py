@@ -42,14 +42,9 @@ async def corrected_buyer(queries: Queries, fact: Fact) -> tuple[BuyerContact, B
         return None
     # If a former holder's address was corrected, their entry has changed and names the order. Otherwise
     # `order` is empty, and the current holder's order (`order_of`) is used.
-    order = next(
-        (
-            former.order
-            for former in before.former_holders or ()
-            if former not in (after.former_holders or ())
-        ),
-        "",
-    )
+    holders_after = after.former_holders or ()
+    corrected_holders = (former for former in before.former_holders or () if former not in holders_after)
+    order = next((former.order for former in corrected_holders), "")
     old, new = [await find_buyer(queries, version, order or order_of(version)) for version in (before, after)]
     return None if old is None or new is None else (old, new)
 

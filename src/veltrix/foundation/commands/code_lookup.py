@@ -27,14 +27,17 @@ def resolve_code_name(cached_event: CachedEvent, text: str) -> str:
     for code_hash in hashes:
         if spec.access_code(code_hash) is not None:
             return code_hash
-    for code in bare_codes(text) if spec.code_batches else ():
-        if single_use_name := find_single_use(cached_event.hashes, spec.code_batches, code):
-            return single_use_name
-    event_code_hashes = {code.hash for code in spec.access_codes}
-    loose_hashes = map(
-        cached_event.hashes.access_code, dict.fromkeys(loose_spellings(text)) if event_code_hashes else ()
-    )
-    return next((code_hash for code_hash in loose_hashes if code_hash in event_code_hashes), hashes[0])
+    if spec.code_batches:
+        for code in bare_codes(text):
+            if single_use_name := find_single_use(cached_event.hashes, spec.code_batches, code):
+                return single_use_name
+    if spec.access_codes:
+        event_code_hashes = {code.hash for code in spec.access_codes}
+        for spelling in dict.fromkeys(loose_spellings(text)):
+            code_hash = cached_event.hashes.access_code(spelling)
+            if code_hash in event_code_hashes:
+                return code_hash
+    return hashes[0]
 
 
 class AccessCodeLookup:

@@ -143,7 +143,8 @@ class _Queue:
 
     def _next_step(self) -> None:
         """Release this step's requests, and schedule the next step if any request was waiting."""
-        waiters, self._bypassed_in_step = self._waiters, 0
+        waiters = self._waiters
+        self._bypassed_in_step = 0
         if self._steps_yielded < _STEPS_YIELDED_MAX and any(
             queue.waiting_by_group for queue in self._yields_to
         ):

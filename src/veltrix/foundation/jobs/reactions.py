@@ -194,7 +194,10 @@ class Backlogs:
 
     async def _step(self, record: Record[Backlog]) -> None:
         await self._queries.sync_reads()  # a former primary may lack the facts
-        await (self._retry_fact if record.value.reaction else self._read_history)(record)
+        if record.value.reaction:
+            await self._retry_fact(record)
+        else:
+            await self._read_history(record)
 
     async def _retry_fact(self, record: Record[Backlog]) -> None:
         backlog = record.value

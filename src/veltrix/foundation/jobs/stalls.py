@@ -129,7 +129,12 @@ class Stalls:
         store = self._failures[kind]
         now_ms = self._clock.now_ms()
         previous_record = await store.get(work.organizer, work.id)
-        failures = Failures(1 if previous_record is None else previous_record.value.count + 1, problem)
+        if previous_record is None:
+            failures = Failures(1, problem)
+            first_due_ms = min(work.due_ms or now_ms, now_ms)
+        else:
+            failures = Failures(previous_record.value.count + 1, problem)
+            first_due_ms = previous_record.document.due_ms
         await store.put(
             work.organizer,
             work.id,
@@ -137,9 +142,7 @@ class Stalls:
             failures,
             now_ms,
             event=work.event,
-            due_ms=min(work.due_ms or now_ms, now_ms)
-            if previous_record is None
-            else previous_record.document.due_ms,
+            due_ms=first_due_ms,
             expires_ms=now_ms + _STALL_KEPT_S * 1000,
         )
         return failures.count

@@ -49,4 +49,6 @@ class ActorDirectory:
         if actor.startswith(KEY):
             key = await self._access.find(actor)
             return actor if key is None else key.label or actor
-        return (await self._members.member_name(actor) if self._members is not None else "") or actor
+        if self._members is None:
+            return actor
+        return await self._members.member_name(actor) or actor

@@ -241,9 +241,10 @@ def _target_and_event(value: object) -> tuple[str, str]:
     resource = parts[0] if parts else _field(value, msgspec.Struct, *_RESOURCE_FIELDS) or value
     job_params = _field(resource, dict, "order") or {}
     target = _field(resource, str, "id", "registration") or ""
-    return target if _ID.fullmatch(target) else "", _field(resource, str, "event") or job_params.get(
-        "event", ""
-    )
+    if not _ID.fullmatch(target):
+        target = ""
+    event = _field(resource, str, "event") or job_params.get("event", "")
+    return target, event
 
 
 def _field(value: object, type_: type[_Value], *names: str) -> _Value | None:

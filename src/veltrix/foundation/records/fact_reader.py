@@ -73,7 +73,9 @@ class _FactBuffer:
         if self.last is None or not self.after_seq <= seq < self.last.seq:
             return None
         facts = list(islice(self.facts.values(), limits.READER_PAGE_FACTS))
-        return facts, self.last if len(facts) == len(self.facts) else facts[-1]
+        is_last_page = len(facts) == len(self.facts)
+        last_covered = self.last if is_last_page else facts[-1]
+        return facts, last_covered
 
 
 class _WriterState:
@@ -183,13 +185,12 @@ class FactReader(ABC, Generic[_Subject]):
             if not self._is_complete(partition, cursors.get(partition, Cursor()).seq, last_seq)
         ]
         while behind:
-            behind = [
-                partition
-                for partition in behind
-                if not await self._advance(
-                    partition, last_seqs[partition], yield_to_event_loop, self._takeover_s
-                )
-            ]
+            still_behind = []
+            for partition in behind:
+                last_seq = last_seqs[partition]
+                if not await self._advance(partition, last_seq, yield_to_event_loop, self._takeover_s):
+                    still_behind.append(partition)
+            behind = still_behind
             if behind:
                 await asyncio.sleep(_READER_POLL_S)
 

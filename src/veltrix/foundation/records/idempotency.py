@@ -140,9 +140,8 @@ class IdempotencyKeys:
             finished.set()
             # A refusal frees the key, except after an interrupted attempt. That attempt may have had effects,
             # so its seed must be kept for deriving the same ids.
-            await self._release(
-                await renewal, None if is_refused and not record.value.interrupted else outcome
-            )
+            frees_key = is_refused and not record.value.interrupted
+            await self._release(await renewal, None if frees_key else outcome)
 
     async def _handle_generated(self, operation: Operation, request: HttpRequest, key: str) -> HttpResponse:
         """Handle a request with a server-generated key.
@@ -261,10 +260,12 @@ class IdempotencyKeys:
 
     async def _release(self, record: Record[KeyUse] | None, outcome: KeyUse | None) -> None:
         """Store the outcome, or free the key. If that fails, the lease expires as after a crash."""
+        if record is None:  # another attempt has taken the key over
+            return
         try:
-            if record is not None and outcome is None:
+            if outcome is None:
                 await self._records.remove(record.document.organizer, record.id)
-            elif record is not None and outcome is not None:
+            else:
                 await self._records.change(record, msgspec.structs.replace(outcome, leased_until_ms=0))
         except PortError as error:
             _log.warning("idempotency_key_not_stored", error=str(error))

@@ -115,7 +115,7 @@ class NoteStore:
             number = previous.number + 1
             at_ms = max(now_ms, previous.at_ms + 1)
             key_id = registration.payload.key_id
-            key = keys.get(registration.payload.key_id)
+            key = keys.get(key_id)
             results.append(
                 NoteChange(
                     registration.id, note, number, at_ms, key_id, erased=key is None, event=registration.event

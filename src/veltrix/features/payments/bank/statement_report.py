@@ -112,7 +112,8 @@ def report_payment(plan: Plan, events: Mapping[str, Event], language: str, *, dr
         matched = len(matches) == 1 and plan.reason is not Reason.OTHER_CURRENCY
         report.result = "question" if matched else "unmatched"
         report.reason, report.suggestion = plan.reason.value, list(plan.suggestion.parts)
-        report.question = UNSET if dry_run else plan.question or UNSET
+        if plan.question and not dry_run:
+            report.question = plan.question
     return report
 
 
@@ -120,8 +121,9 @@ def build_report(
     scope: StatementScope, payments: list[BankPayment], ignored: list[IgnoredRow], *, dry_run: bool
 ) -> BankReport:
     """Build the report. Its totals use the event's currency, or else the file's most common one."""
-    currencies = Counter(payment.currency for payment in payments if not scope.event)
-    currency = max(currencies, key=currencies.__getitem__, default=scope.currency)
+    currency = scope.currency
+    if payments and not scope.event:
+        currency, _ = Counter(payment.currency for payment in payments).most_common(1)[0]
     unreadable = sum(row.reason is IgnoreReason.UNREADABLE for row in ignored)
     summary = BankSummary(skipped=unreadable, not_incoming=len(ignored) - unreadable, currency=currency)
     for payment in payments:

@@ -348,9 +348,9 @@ class UnmatchedPaymentOperations:
         # A question may be about only part of a payment: an amount that was taken back from a registration
         # (`reversal`), or one event's share of it (`elsewhere`).
         covers_whole_payment = payment.payment_key and not payment.reversal and not payment.elsewhere
-        history_entry = (
-            await self._history.get(organizer, payment.payment_key) if covers_whole_payment else None
-        )
+        if not covers_whole_payment:
+            return False
+        history_entry = await self._history.get(organizer, payment.payment_key)
         if history_entry is None:
             return False
         decision_and_fact = (
@@ -412,8 +412,12 @@ class UnmatchedPaymentOperations:
     async def _other_questions_for_payment(self, question: _Question) -> list[_Question]:
         organizer = question.document.organizer
         key = question.value.payment_key
-        seen = await self._history.get(organizer, key) if key and not question.value.reversal else None
-        ids = [] if seen is None else [other for other in seen.questions if other != question.id]
+        if not key or question.value.reversal:
+            return []
+        history_entry = await self._history.get(organizer, key)
+        if history_entry is None:
+            return []
+        ids = [other for other in history_entry.questions if other != question.id]
         return [other for question_id in ids if (other := await self._questions.get(organizer, question_id))]
 
     async def _current_suggestions(
@@ -423,7 +427,9 @@ class UnmatchedPaymentOperations:
 
         Follows rebookings, and omits registrations that the API key may not access.
         """
-        registrations, parts, due_by_registration = dict[str, Registration](), list[Part](), dict[str, int]()
+        registrations: dict[str, Registration] = {}
+        parts: list[Part] = []
+        due_by_registration: dict[str, int] = {}
         for part in question.suggestion:
             if registration := await self._current_registration(scope, part.registration):
                 registrations[registration.id] = registration
@@ -442,7 +448,9 @@ class UnmatchedPaymentOperations:
             registration = await self._bookings.current_registration(scope.organizer, registration_id)
         except Problem:  # its event is gone
             return None
-        event = None if registration is None else await self._event(registration.event)
+        if registration is None:
+            return None
+        event = await self._event(registration.event)
         is_visible = (
             event is not None and event.organizer == scope.organizer and scope.key.can_access_event(event.id)
         )

@@ -54,17 +54,16 @@ class AccountNumbers:
         ids = [*record.value] if record else [""]
         if provider_id and provider_id in ids:
             return ids.index(provider_id) + 1
-        number = 1
-        for known_id in ids:
+        for number, known_id in enumerate(ids, start=1):
+            if known_id and provider_id:
+                continue  # both ids are known, and they differ
             account_id = live_account_id(provider_name, number)
-            if not (known_id and provider_id) and await self._may_be_same_account(
-                organizer, account_id, provider, credentials
-            ):
+            if await self._may_be_same_account(organizer, account_id, provider, credentials):
                 ids[number - 1] = known_id or provider_id
                 break
-            number += 1
         else:
             ids.append(provider_id)
+            number = len(ids)
         if not await self._ids.put(organizer, provider_name, record, ids, now_ms):
             raise Unavailable("another key is being saved")
         return number

@@ -181,10 +181,11 @@ class OnlineAccountingOperations:
         """
         provider_cursor, _, page_cursor = query.pop("cursor", "").partition("~")
         page = await call_provider(self._payout_page(await self._payout_accounts(request), provider_cursor))
-        payouts, next_page_cursor = paginate(
-            page.items, attrgetter("id"), request, query | ({"cursor": page_cursor} if page_cursor else {})
-        )
-        next_cursor = f"{provider_cursor}~{next_page_cursor}" if next_page_cursor else page.after or None
+        page_query = query | {"cursor": page_cursor} if page_cursor else query
+        payouts, next_page_cursor = paginate(page.items, attrgetter("id"), request, page_query)
+        next_cursor = page.after or None
+        if next_page_cursor:
+            next_cursor = f"{provider_cursor}~{next_page_cursor}"
         return PayoutList([_payout_out(payout) for payout in payouts], next_cursor)
 
     @Operation(
@@ -216,7 +217,8 @@ class OnlineAccountingOperations:
                         event_id or None, title, movement.kind, count=0, amount_minor=0, fee_minor=0
                     )
                 is_reversal = movement.kind in _REVERSIBLE and movement.amount_minor > 0
-                part.count += not is_reversal
+                if not is_reversal:
+                    part.count += 1
                 part.amount_minor += movement.amount_minor
                 part.fee_minor += movement.fee_minor
                 rest_minor -= movement.amount_minor - movement.fee_minor
@@ -335,10 +337,13 @@ def add_payment_to_total(total: BookSum, payment: PaymentRecord) -> None:
     total.paid_minor += payment.amount_minor
     total.refunded_minor += payment.sent_minor
     # Refunds that are requested but not sent yet. UNSET omits a total of 0 from the JSON.
-    total.waiting_minor = (total.waiting_minor or 0) + payment.refunded_minor - payment.sent_minor or UNSET
+    unsent_minor = payment.refunded_minor - payment.sent_minor
+    total.waiting_minor = ((total.waiting_minor or 0) + unsent_minor) or UNSET
     total.withdrawn_minor += payment.withdrawn_minor
-    total.fee_minor += payment.fee_minor or 0
-    total.fees_unknown += payment.fee_minor is None
+    if payment.fee_minor is None:
+        total.fees_unknown += 1
+    else:
+        total.fee_minor += payment.fee_minor
     total.left_minor = total.paid_minor - total.refunded_minor - total.withdrawn_minor - total.fee_minor
 
 

@@ -107,7 +107,7 @@ class StoredProviderAccount(msgspec.Struct):
 
     def shares_secret(self, other: StoredProviderAccount) -> bool:
         """Whether both accounts have the same API key, or, for a live account, the same payouts token."""
-        has_same_token = self.books_secret == other.books_secret != ""
+        has_same_token = bool(self.books_secret) and self.books_secret == other.books_secret
         return self.secret == other.secret or (has_same_token and not self.test)
 
     def is_same_account(self, other: StoredProviderAccount) -> bool:
@@ -115,7 +115,8 @@ class StoredProviderAccount(msgspec.Struct):
 
         Test accounts share one `id`, so their API key or `id_at_provider` must match too.
         """
-        is_identified = self.secret == other.secret or self.id_at_provider == other.id_at_provider != ""
+        has_same_provider_id = bool(self.id_at_provider) and self.id_at_provider == other.id_at_provider
+        is_identified = self.secret == other.secret or has_same_provider_id
         return self.id == other.id and (is_identified or not self.test)
 
     def accounts_at(self, provider: str) -> list[StoredProviderAccount]:
@@ -240,11 +241,11 @@ class AccountStore:
         `just_read` is the id of an account whose statement was just read successfully.
         """
         record = await self.records.get(organizer, _RECORD_ID)
-        if (
-            record is not None
-            and (value := await self.with_permissions(record.value, just_read)) != record.value
-        ):
-            await self.records.change(record, value)
+        if record is None:
+            return
+        refreshed = await self.with_permissions(record.value, just_read)
+        if refreshed != record.value:
+            await self.records.change(record, refreshed)
 
     async def with_permissions(
         self, account: StoredProviderAccount, just_read: str = ""
@@ -269,13 +270,9 @@ class AccountStore:
         account = await self.cache.get(organizer, _RECORD_ID)
         if not account.provider:
             return NOT_SET_UP
-        return (
-            "practice_event"
-            if account.provider == TEST_MODE_PROVIDER
-            else "test_event"
-            if account.test
-            else ""
-        )
+        if account.provider == TEST_MODE_PROVIDER:
+            return "practice_event"
+        return "test_event" if account.test else ""
 
     async def sells_online(self, organizer: str) -> bool:
         """Whether the organizer accepts online payments, including test mode. Cached for a few seconds."""
@@ -374,11 +371,8 @@ class ProviderAccounts:
         if not await self._store.records.put(organizer, _RECORD_ID, stored, account, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         self._store.cache.invalidate(organizer, _RECORD_ID)
-        if (
-            stored is not None
-            and stored.value.provider == TEST_MODE_PROVIDER
-            and account.provider != TEST_MODE_PROVIDER
-        ):
+        was_in_test_mode = stored is not None and stored.value.provider == TEST_MODE_PROVIDER
+        if was_in_test_mode and account.provider != TEST_MODE_PROVIDER:
             await self._test_mode_cleanup.schedule_deletion(organizer)
         return await self._account_out(request, account)
 
@@ -419,9 +413,8 @@ class ProviderAccounts:
         account.notice_secret = account.notice_secret or previous_secret
         if previous_secret and account.notice_secret == previous_secret:
             account.notice_secret_check = previous.notice_secret_check
-        if (
-            previous.id == account.id or previous.test or account.test
-        ):  # the token of a different live account would read the wrong balance
+        # The payouts token of a different live account would read the wrong balance.
+        if previous.id == account.id or previous.test or account.test:
             account.books_secret = account.books_secret or previous.books_secret
 
     def _notice_url(self, organizer: str, account: StoredProviderAccount) -> str:

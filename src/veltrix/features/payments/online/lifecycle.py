@@ -20,6 +20,7 @@ from copy import deepcopy
 from functools import partial
 from typing import Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from veltrix.domain import limits
@@ -168,7 +169,8 @@ class OnlinePayments:
         in `language`, and, except at the door, pays for all occurrences of the booking.
         """
         find_unpaid = partial(self.purchases.registrations_to_pay, all_dates=on_page and not at_door)
-        requested, unpaid = registration, await find_unpaid(registration)
+        requested = registration
+        unpaid = await find_unpaid(requested)
         checkout = open_checkout_of(unpaid[0])
         existing = None if checkout is None else await self.records.get(organizer, checkout.id)
         if existing is not None:
@@ -185,7 +187,8 @@ class OnlinePayments:
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         payment = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
         # The payer is the current holder: `person` is their hashed address.
-        payment.payer, payment.person, payment.on_page = registration.payload, registration.person, on_page
+        payment.payer, payment.person = registration.payload, registration.person
+        payment.on_page = on_page
         payment.account = account.id
         if payment.is_test and not all(map(accepts_test_money, unpaid)):
             raise Problem(Refusal.PAYMENT_REFUSED)
@@ -221,7 +224,9 @@ class OnlinePayments:
             if is_owner:
                 await self._retry_later(record)
             raise
-        return await (self._open_or_queue(record, inputs) if is_owner else self._expedite(record))
+        if is_owner:
+            return await self._open_or_queue(record, inputs)
+        return await self._expedite(record)
 
     async def set_return_url(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
         """Set the URL to which the payer is redirected after returning from the provider."""
@@ -259,7 +264,9 @@ class OnlinePayments:
     async def _claim_for_payer(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
         """Claim a waiting payment, or return None if it was claimed recently or is no longer waiting."""
         has_owner = was_claimed_within(record, PAYER_TAKES_OVER_S, self._ports.clock.now_ms())
-        return None if has_owner or record.value.stage is not Stage.WAITING else await self.work.claim(record)
+        if has_owner or record.value.stage is not Stage.WAITING:
+            return None
+        return await self.work.claim(record)
 
     async def _open_or_queue(
         self, leased: Record[PaymentRecord], inputs: StepInputs
@@ -467,7 +474,8 @@ class OnlinePayments:
 
     async def poll_soon(self, organizer: str, registration: Registration) -> None:
         """Queue a poll for a returning payer in case the webhook is lost, unless the provider is busy."""
-        record, now_ms = await self.find_open_checkout(organizer, registration), self._ports.clock.now_ms()
+        record = await self.find_open_checkout(organizer, registration)
+        now_ms = self._ports.clock.now_ms()
         if record is None or record.value.stage is not Stage.OPEN:
             return
         quiet_ms = now_ms - max(record.value.looked_ms, record.document.created_ms)
@@ -500,9 +508,13 @@ class OnlinePayments:
 
         A much earlier time would make the queue look stalled.
         """
-        for first in await self.records.due(now_ms, limit=1):
-            return first.document.due_ms - (0 if first.value.has_unread_webhook else 1)
-        return None
+        due_records = await self.records.due(now_ms, limit=1)
+        if not due_records:
+            return None
+        first = due_records[0]
+        if first.value.has_unread_webhook:  # it is equally urgent, so share its place
+            return first.document.due_ms
+        return first.document.due_ms - 1
 
     def _due_after_webhook(self, record: Record[PaymentRecord], now_ms: int) -> int:
         """Return when to poll after a webhook. Under load, paid payments wait for new checkouts."""
@@ -558,8 +570,9 @@ class OnlinePayments:
         """Open the checkout at the provider, once the registrations are held for this payment."""
         if record.value.problem:  # the provider refused to open it, and closing it timed out
             return await self._close(record, record.value.problem)
-        now_ms, held = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
-        if not held:
+        now_ms = self._ports.clock.now_ms()
+        held = await self.purchases.hold(record, registrations)
+        if not held:  # None: a command is pending. Empty: a registration is not held for this payment.
             if held is None or (not record.value.dates and await self._awaits_open_command(record)):
                 return await self._store(record, record.value, now_ms + _RETRY_DELAY_MS)
             record = await self._close(record)
@@ -625,9 +638,7 @@ class OnlinePayments:
             if status.state is ProviderPaymentState.PAID:
                 registrations = await self.purchases.load_registrations(payment) or registrations
         if status.state is ProviderPaymentState.PAID:
-            is_recorded = any(
-                order.account and record.id in order.account.test_payments for order in registrations
-            )
+            is_recorded = any(_lists_test_payment(order, record.id) for order in registrations)
             if not is_recorded and await self._validity.is_obsolete_test(record):
                 return await self._close(record)
             return await self._mark_paid(record, registrations, status)
@@ -714,11 +725,7 @@ class OnlinePayments:
         late_shares = list[tuple[PaymentShare, int]]()
         for registration, amount_minor, decided in recorded:
             updated = payment.note_decision(decided)
-            if (
-                payment.is_test
-                and updated is not None
-                and not (updated.account and record.id in updated.account.test_payments)
-            ):
+            if payment.is_test and updated is not None and not _lists_test_payment(updated, record.id):
                 payment.needs_reversal = True  # the event's rules version recorded it as real money
             if not decided.is_accepted:
                 _log.error("payment_not_recorded", payment=record.id, reason=decided.decision.detail)
@@ -774,6 +781,11 @@ class OnlinePayments:
         # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.
         throttle.forget_until(self.work.caught_up_ms - _RETRY_DELAY_MS)
         return throttle
+
+
+def _lists_test_payment(registration: Registration, payment: str) -> bool:
+    """Whether the registration has recorded the payment with this id as a test."""
+    return registration.account is not UNSET and payment in registration.account.test_payments
 
 
 def _work_kind(payment: PaymentRecord) -> WorkKind:

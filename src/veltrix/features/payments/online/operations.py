@@ -391,11 +391,9 @@ class OnlinePaymentOperations:
         refund = self._payments.refunds.add(
             payment, record.id, amount_minor, RefundReason.DECIDED, registration
         )
-        refund.key, refund.accept_less, refund.ticket_number = (
-            idempotency_key,
-            body.accept_less,
-            body.ticket_number,
-        )
+        refund.key = idempotency_key
+        refund.accept_less = body.accept_less
+        refund.ticket_number = body.ticket_number
         # This request sends the refund. If a worker claimed the payment meanwhile, the result would be lost.
         lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
         return await self._payments.records.change(record, payment, due_ms=lease_end_ms), False
@@ -432,13 +430,16 @@ class OnlinePaymentOperations:
         sums = UnsentRefunds()
         unsendable = await self._payments.problems.find_unsendable(event.organizer)
         for registration_id, stuck_payments in unsendable.by_registration.items():
-            if stuck_payments[0].event.id == event.id and (
-                registration := await self._queries.registration(registration_id)
-            ):
-                refund_minor, unsent_minor = unsendable.preview(registration, cancelled=True)
-                sums.unsent_minor += unsent_minor
-                gets_nothing = refund_minor > 0 and unsent_minor == refund_minor
-                sums.registrations += gets_nothing
+            if stuck_payments[0].event.id != event.id:
+                continue
+            registration = await self._queries.registration(registration_id)
+            if registration is None:
+                continue
+            refund_minor, unsent_minor = unsendable.preview(registration, cancelled=True)
+            sums.unsent_minor += unsent_minor
+            gets_nothing = refund_minor > 0 and unsent_minor == refund_minor
+            if gets_nothing:
+                sums.registrations += 1
         return sums
 
     @Operation(
@@ -489,11 +490,8 @@ class OnlinePaymentOperations:
             if account := await accounts.current_account(event.organizer):
                 with suppress(Rejected):
                     credentials = account.resolve(payment.account_id).credentials
-                    payment.set_mode(
-                        is_test=(
-                            await accounts.providers[payment.provider].look(credentials, payment.provider_id)
-                        ).is_test
-                    )
+                    status = await accounts.providers[payment.provider].look(credentials, payment.provider_id)
+                    payment.set_mode(is_test=status.is_test)
             # This has no effect if the provider has just reported the mode.
             payment.set_mode(is_test=True)
         changed = await self._payments.records.change(record, payment, due_ms=self._clock.now_ms())

@@ -19,17 +19,16 @@ old, and then hourly.
 def next_poll_ms(record: Record[PaymentRecord], registrations: Sequence[Registration], now_ms: int) -> int:
     """Return the time of the next poll, which is no later than the registrations' first hold deadline."""
     age_ms = now_ms - record.document.created_ms
-    interval_ms = next(
-        (candidate_ms for candidate_ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms),
-        _INTERVALS_MS[-1],
-    )
-    return min(
-        [
-            now_ms + interval_ms,
-            *(
-                registration.hold_deadline_ms
-                for registration in registrations
-                if registration.hold_deadline_ms
-            ),
-        ]
-    )
+    poll_ms = now_ms + _interval_ms(age_ms)
+    for registration in registrations:
+        if registration.hold_deadline_ms:
+            poll_ms = min(poll_ms, registration.hold_deadline_ms)
+    return poll_ms
+
+
+def _interval_ms(age_ms: int) -> int:
+    """Return the time between polls. Each interval applies until the checkout is as old as the next one."""
+    for interval_ms, next_interval_ms in pairwise(_INTERVALS_MS):
+        if age_ms < next_interval_ms:
+            return interval_ms
+    return _INTERVALS_MS[-1]

@@ -59,7 +59,8 @@ class UnsendableMoney:
 
     def unsendable_minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
         """Return the part of the refund that cannot be sent, in minor units."""
-        return self.preview(registration, cancelled=cancelled, percent=percent)[1]
+        _, unsendable_minor = self.preview(registration, cancelled=cancelled, percent=percent)
+        return unsendable_minor
 
     def preview(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> tuple[int, int]:
         """Return the amount of a planned refund, and the part of it that cannot be sent.
@@ -73,16 +74,13 @@ class UnsendableMoney:
         stuck_payments = self.by_registration.get(registration.id)
         if not stuck_payments:
             return 0, 0
-        event = (
-            replace(stuck_payments[0].event, status=EventStatus.CANCELLED)
-            if cancelled
-            else stuck_payments[0].event
-        )
+        event = stuck_payments[0].event
+        if cancelled:
+            event = replace(event, status=EventStatus.CANCELLED)
         # A copy of the registration, as it would be if the organizer granted the refund.
         with_refund = if_decided(event, registration, percent=percent)
-        owed_before_minor, owed_after_minor = (
-            statement_of(event, state).owed_minor for state in (registration, with_refund)
-        )
+        owed_before_minor = statement_of(event, registration).owed_minor
+        owed_after_minor = statement_of(event, with_refund).owed_minor
         if owed_after_minor <= owed_before_minor:
             return 0, 0
         unsendable_minor = 0
@@ -95,7 +93,8 @@ class UnsendableMoney:
             failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
             is_charged_back = stuck.record.value.is_charged_back(owed_minor - failed_minor)
             unsendable_minor += owed_minor if is_charged_back else failed_minor
-        return owed_after_minor - (owed_before_minor if percent else 0), unsendable_minor
+        refund_minor = owed_after_minor - owed_before_minor if percent else owed_after_minor
+        return refund_minor, unsendable_minor
 
 
 class WaitingSum(msgspec.Struct):

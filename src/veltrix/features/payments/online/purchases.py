@@ -95,26 +95,28 @@ class Purchases:
         to be paid at the door, is paid as a whole only with `all_dates`.
         """
         # A registration is incomplete while it is held and waits for the rest of its booking.
-        if not is_incomplete(registration):
-            unpaid = (
-                await self.unpaid_confirmed(registration, await self.bookings.occurrences_of(registration))
-                if all_dates
-                else []
-            )
-            return unpaid or [registration]
-        return await self.payable_holds(await self.bookings.occurrences_of(registration)) or [registration]
+        payable = []
+        if is_incomplete(registration):
+            payable = await self.payable_holds(await self.bookings.occurrences_of(registration))
+        elif all_dates:
+            occurrences = await self.bookings.occurrences_of(registration)
+            payable = await self.unpaid_confirmed(registration, occurrences)
+        return payable or [registration]
 
     async def payable_holds(self, dates: Sequence[BookedOccurrence]) -> list[Registration]:
         """Return the held registrations among these occurrences that can be paid online, including those
         that expect a bank transfer.
         """
-        return [
-            occurrence.registration
-            for occurrence in dates
-            if occurrence.is_active and is_held_until_paid(occurrence.registration)
-            if awaits_payment(occurrence.registration)
-            or await self._online_sales.accepts_real_payments(occurrence.event)
-        ]
+        payable = []
+        for occurrence in dates:
+            registration = occurrence.registration
+            if not (occurrence.is_active and is_held_until_paid(registration)):
+                continue
+            if awaits_payment(registration) or await self._online_sales.accepts_real_payments(
+                occurrence.event
+            ):
+                payable.append(registration)
+        return payable
 
     async def unpaid_confirmed(
         self, registration: Registration, dates: Sequence[BookedOccurrence]
@@ -132,10 +134,9 @@ class Purchases:
             and occurrence.registration.currency == registration.currency
             and await self._online_sales.accepts_real_payments(occurrence.event)
         ]
-        primary = next(
-            (candidate for candidate in unpaid if candidate.id == registration.id),
-            unpaid[0] if unpaid else registration,
-        )
+        if not unpaid:
+            return []
+        primary = next((candidate for candidate in unpaid if candidate.id == registration.id), unpaid[0])
         return [candidate for candidate in unpaid if _opened_id(candidate) == _opened_id(primary)]
 
     async def load_registrations(self, payment: PaymentRecord) -> list[Registration]:

@@ -110,13 +110,13 @@ def _registration_to_check(numbered: NumberedFact) -> str | None:
 def _closing_checkout(numbered: NumberedFact) -> _ClosingCheckout | None:
     """Return the checkout for whose closing the fact extends a hold, or None for any other fact."""
     registration = numbered.fact.registration
-    if (
-        registration
-        and (periods := closing_periods(numbered))
-        and (checkout := open_checkout_of(registration))
-    ):
-        return _ClosingCheckout(registration.id, checkout.id, periods == 1)
-    return None
+    periods = closing_periods(numbered)
+    if registration is None or not periods:
+        return None
+    checkout = open_checkout_of(registration)
+    if checkout is None:
+        return None
+    return _ClosingCheckout(registration.id, checkout.id, is_first_period=periods == 1)
 
 
 def _undecided_payments(registration: Registration) -> Set[str]:

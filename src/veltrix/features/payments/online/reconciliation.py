@@ -179,7 +179,8 @@ class Reconciliation:
                 # A payment without a record could be for any event, so the event filter keeps it.
                 if record is None or not event or record.document.event == event:
                     is_settled = record is None and await self._is_settled(organizer, provider_payment)
-                    differences += [] if is_settled else _differences(record, provider_payment)
+                    if not is_settled:
+                        differences += _differences(record, provider_payment)
                     count += 1
                 seen_ids.add(provider_payment.id)
             yield differences, count
@@ -243,9 +244,8 @@ class ReconciliationOperations:
             query["event"] = event.id
         scope = await self._reconciliation.scope(organizer, query)
         provider = self._accounting.provider(account)
-        await call_provider(
-            provider.payments(account.credentials, scope.until_ms, scope.until_ms)
-        )  # fail before the stream starts
+        # Query an empty period first, so that a provider's error is reported before the stream starts.
+        await call_provider(provider.payments(account.credentials, scope.until_ms, scope.until_ms))
         pages = self._reconciliation.differences(scope, account, request.language)
 
         async def lines() -> AsyncGenerator[bytes, None]:
@@ -308,26 +308,17 @@ def _difference(
     theirs_minor: int,
 ) -> DifferenceOut:
     """Build a difference. Its translated description and remedy are added later."""
-    stored = None if record is None else record.value
-    payment_id = (
-        record.id if record is not None else provider_payment.payment if provider_payment is not None else ""
-    )
-    provider_id = (
-        provider_payment.id
-        if provider_payment is not None
-        else stored.provider_id
-        if stored is not None
-        else ""
-    )
-    currency = (
-        provider_payment.currency
-        if provider_payment is not None
-        else stored.currency
-        if stored is not None
-        else ""
-    )
-    event = None if record is None else record.document.event
-    registration = None if stored is None else stored.registration
+    payment_id = provider_id = currency = ""
+    event = registration = None
+    # Where both sides know a value, our payment id is preferred, and the provider's id and currency.
+    if provider_payment is not None:
+        payment_id = provider_payment.payment
+        provider_id, currency = provider_payment.id, provider_payment.currency
+    elif record is not None:
+        provider_id, currency = record.value.provider_id, record.value.currency
+    if record is not None:
+        payment_id = record.id
+        event, registration = record.document.event, record.value.registration
     return DifferenceOut(
         kind,
         payment_id,

@@ -236,11 +236,10 @@ class PaymentRecord(msgspec.Struct):
     def mode(self) -> PaymentMode:
         if self.is_test or self.in_test_mode:
             return PaymentMode.TEST
-        return (
-            PaymentMode.LIVE
-            if self.account or self.provider_id.startswith("cs_live_")
-            else PaymentMode.UNKNOWN
-        )
+        # Old records have no `account`, but the id prefix of a Stripe checkout reveals its mode.
+        if self.account or self.provider_id.startswith("cs_live_"):
+            return PaymentMode.LIVE
+        return PaymentMode.UNKNOWN
 
     @property
     def has_test_id(self) -> bool:
@@ -253,7 +252,8 @@ class PaymentRecord(msgspec.Struct):
         The mode is stored as a suffix of `account`. An old test was booked as real money, and needs reversal.
         """
         if is_test is not None and not self.account:
-            self.account, self.needs_reversal = self.provider + (TEST_SUFFIX if is_test else ""), is_test
+            self.account = self.provider + TEST_SUFFIX if is_test else self.provider
+            self.needs_reversal = is_test
 
     @property
     def in_test_mode(self) -> bool | UnsetType:
@@ -378,7 +378,8 @@ class PaymentRecord(msgspec.Struct):
         self.set_mode(is_test=status.is_test)
         if status.refunded_minor is not None:  # None means that the API key may not read the charge
             self._update_dispute(status)
-        self.fee_minor = self.fee_minor if status.fee_minor is None else status.fee_minor
+        if status.fee_minor is not None:
+            self.fee_minor = status.fee_minor
         # A different total means that the provider's list of refunds has to be read.
         self.refunds_unread = self.refunds_unread or status.refunded_minor != self.accepted_minor
 

@@ -102,8 +102,10 @@ class RefundTakeover:
                     self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), share)
             elif remote.state is not RefundState.FAILED:
                 unknown_refunds.append(remote)
-        if len(payment.refunds) > initial_count or not unknown_refunds:
-            return len(payment.refunds) > initial_count
+        if len(payment.refunds) > initial_count:
+            return True
+        if not unknown_refunds:
+            return False
         # Our unsent refunds are withdrawn first, because the unknown ones may cover the same money.
         if requested := [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]:
             for refund in requested:
@@ -139,8 +141,10 @@ class RefundTakeover:
         self, draft: Draft, shares: Shares, refund_id: str
     ) -> PaymentShare | None:
         """Return the share of the registration that has reserved money for this refund id, if any."""
-        # Search each event once. A dashboard refund has an empty id, so nothing is searched for it.
-        for event in {share.event.id: share.event for share in shares.values() if refund_id}.values():
+        if not refund_id:  # a dashboard refund has no id of ours
+            return None
+        events_by_id = {share.event.id: share.event for share in shares.values()}
+        for event in events_by_id.values():
             result = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
             if result is None:
                 continue
@@ -309,7 +313,7 @@ def _available_amounts(shares: Shares, at_ms: int) -> dict[tuple[str, int], int]
     Without this order, a refund for one date could be booked against another date's cancellation fee. The
     first date's refund would then still be owed, and be sent again.
     """
-    available = {}
+    unused, refundable_on_cancellation, rest = {}, {}, {}
     for registration_id, share in shares.items():
         event, registration, line = share.event, share.registration, share.line
         unused_minor = refundable_minor = line.owed_minor + line.undecided_minor
@@ -318,10 +322,10 @@ def _available_amounts(shares: Shares, at_ms: int) -> dict[tuple[str, int], int]
             refundable_minor = max(
                 unused_minor, payment_share_of(event, cancelled, line.payment.id).line.owed_minor
             )
-        available[registration_id, 0] = unused_minor
-        available[registration_id, 1] = refundable_minor - unused_minor
-        available[registration_id, 2] = share.unsent_minor - refundable_minor
-    return dict(sorted(available.items(), key=lambda item: item[0][1]))
+        unused[registration_id, 0] = unused_minor
+        refundable_on_cancellation[registration_id, 1] = refundable_minor - unused_minor
+        rest[registration_id, 2] = share.unsent_minor - refundable_minor
+    return unused | refundable_on_cancellation | rest
 
 
 def _missing_parts(

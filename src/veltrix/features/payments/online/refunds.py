@@ -141,7 +141,8 @@ class OnlineRefundProcessor:
         resume_from_accounts(draft, shares)
         # The shares show what is owed only if no refund is unsent or still to be read from the provider.
         can_finish = may_send and not _unsent_refunds(draft.value) and not draft.value.refunds_unread
-        if can_finish and (owed := await self._owed_after_failures(draft, shares)) is not None:
+        owed = await self._owed_after_failures(draft, shares) if can_finish else None
+        if owed is not None:
             if self._should_wait_to_combine(draft.value, shares, owed):
                 return await self._save_and_schedule(draft, _REFUND_GATHER_MS) or record, False
             if added_count := self._request_owed(draft, shares, owed):
@@ -154,9 +155,10 @@ class OnlineRefundProcessor:
             can_finish = False
         if (due_in_ms := await self._sync(draft, shares, account, may_cancel=may_send)) is not None:
             return await self._save_and_schedule(draft, due_in_ms) or record, False
-        for parts in _unsent_refunds_by_order(draft.value).values() if may_send else ():
-            await self._send(draft, parts, shares, account)
-            can_finish = can_finish and all(refund.state in ACCEPTED_REFUND_STATES for refund in parts)
+        if may_send:
+            for parts in _unsent_refunds_by_order(draft.value).values():
+                await self._send(draft, parts, shares, account)
+                can_finish = can_finish and all(refund.state in ACCEPTED_REFUND_STATES for refund in parts)
         if not can_finish:
             now_ms = self._clock.now_ms()
             waits_ms = [
@@ -206,7 +208,8 @@ class OnlineRefundProcessor:
             pause_ms = min(pause_ms, _PAYMENT_UNSETTLED_POLL_DAYS * limits.DAY_MS)
         pause_ms = max(pause_ms, limits.DAY_MS)
         # The last 16 bits of the id give a stable jitter fraction between 0 and 1.
-        return now_ms + pause_ms + (int(record.id[-4:], 16) * pause_ms >> 16)
+        jitter_ms = pause_ms * int(record.id[-4:], 16) // 2**16
+        return now_ms + pause_ms + jitter_ms
 
     async def _sync(
         self,
@@ -367,10 +370,11 @@ class OnlineRefundProcessor:
                 reserved.append((refund, share))
             elif refund.state is RefundState.REQUESTED:  # the command is pending, so the sum is unknown
                 return
-        if (
-            reserved
-            and (result := result or await self._request_from_provider(draft, parts, account)) is not None
-        ):
+        if not reserved:
+            return
+        if result is None:
+            result = await self._request_from_provider(draft, parts, account)
+        if result is not None:
             for refund, share in reserved:
                 await self._record_result(draft, refund, share, result)
 
@@ -462,12 +466,13 @@ class OnlineRefundProcessor:
         is_charged_back = has_failed and is_sending and draft.value.is_overdrawn
         if is_newly_sent or (has_failed and refund.recorded):
             status = RefundStatus.SENT if is_newly_sent else RefundStatus.FAILED
+            is_in_booking_mail = (
+                is_newly_sent and _is_announced(draft.value, refund) and not share.line.by_previous_holder
+            )
+            # `announced` suppresses the mail about this refund.
             command = replace(
                 end_command(draft, refund, share.registration, status),
-                announced=is_charged_back
-                or (
-                    is_newly_sent and _is_announced(draft.value, refund) and not share.line.by_previous_holder
-                ),
+                announced=is_charged_back or is_in_booking_mail,
             )
             decided = await self._submit(draft, command, f"{refund.id}/{status}")
             if decided is None:

@@ -142,10 +142,8 @@ class PaymentTakeover:
             if now_ms > comparison.until_ms + _MAX_CHECKOUT_LIFETIME_MS:
                 return await self._end(record)
             # Checkouts that were open at the restore may still be paid, so repeat at growing intervals.
-            comparison.is_complete, comparison.since_ms = (
-                True,
-                comparison.until_ms - _MAX_CHECKOUT_LIFETIME_MS,
-            )
+            comparison.is_complete = True
+            comparison.since_ms = comparison.until_ms - _MAX_CHECKOUT_LIFETIME_MS
             due_ms += max(_COMPARISON_REPEAT_MIN_S * 1000, now_ms - comparison.until_ms)
         return await self._store.comparisons.change(record, comparison, due_ms=due_ms) or record
 
@@ -190,9 +188,8 @@ class PaymentTakeover:
         for provider_payment in page.items:
             if not provider_payment.payment.startswith(PAYMENT_ID_PREFIX):
                 continue  # another shop uses the same provider account
-            if (
-                record := await find_payment_record(self._payments.records, organizer, provider_payment)
-            ) is None:
+            record = await find_payment_record(self._payments.records, organizer, provider_payment)
+            if record is None:
                 await self._import_unknown_payment(
                     organizer, account, provider_payment, is_late=comparison.is_complete
                 )
@@ -220,7 +217,8 @@ class PaymentTakeover:
         updated = (await self._payments.take_over(record)).value
         if updated.stage is not Stage.PAID or updated.refunds_unread:
             raise Problem("unavailable").retry_after(1)
-        self.counts["payments_taken_over"] += record.value.stage is not Stage.PAID
+        was_paid_before = record.value.stage is Stage.PAID
+        self.counts["payments_taken_over"] += 0 if was_paid_before else 1
         self.counts["refunds_taken_over"] += len(_refund_ids(updated) - _refund_ids(record.value))
 
     async def _import_unknown_payment(
@@ -231,10 +229,10 @@ class PaymentTakeover:
         `is_late` means that the payment was found after the first complete comparison.
         """
         origin = _origin(self._signer, provider_payment.return_url)
-        if (origin is None and provider_payment.return_url) or await self._store.get(
-            organizer, derived_id(provider_payment.id)
-        ):
-            return  # it belongs to another installation, or is already listed as unaccounted
+        if origin is None and provider_payment.return_url:
+            return  # it belongs to another installation
+        if await self._store.get(organizer, derived_id(provider_payment.id)):
+            return  # it is already listed as unaccounted
         registration = None if origin is None else await self._queries.registration(origin.registration)
         if origin is not None and registration is not None:
             occurrences = await self._occurrences(registration)
@@ -255,10 +253,8 @@ class PaymentTakeover:
             *amount,
             provider_payment.at_ms,
         )
-        unaccounted.listed, unaccounted.registration = (
-            provider_payment,
-            "" if registration is None else registration.id,
-        )
+        unaccounted.listed = provider_payment
+        unaccounted.registration = "" if registration is None else registration.id
         unaccounted.reference, unaccounted.account = provider_payment.reference, account.id
         unaccounted.book("payment", provider_payment.paid_minor, now_ms)
         unaccounted.book("refund", -(provider_payment.refunded_minor or 0), now_ms)

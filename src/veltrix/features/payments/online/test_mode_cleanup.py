@@ -79,7 +79,8 @@ class TestModeCleanup:
                 return await self._retry_later(record)
             # Also delete the registrations to which tickets were transferred.
             deleted = result.registration
-            registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
+            if deleted is not None:
+                registration_ids += transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record
 

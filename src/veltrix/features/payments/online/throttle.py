@@ -174,10 +174,8 @@ class ProviderThrottle:
         """Lower the rate after the provider reported too many requests, at most once per second."""
         now_s = self._clock.monotonic_s()
         if now_s >= self._last_slowdown_s + 1:
-            self._share_after_slowdown, self._last_slowdown_s = (
-                max(self._share * _SLOWDOWN, _SHARE_MIN),
-                now_s,
-            )
+            self._share_after_slowdown = max(self._share * _SLOWDOWN, _SHARE_MIN)
+            self._last_slowdown_s = now_s
 
     async def acquire(self, endpoint: Endpoint) -> None:
         """Wait until a request to the endpoint may be sent.

@@ -211,12 +211,10 @@ class UnaccountedOperations:
     async def _check_assignment(self, record: Record[Unaccounted], body: SettleBody) -> None:
         """Raise `Problem` unless the registration can take the payment with at most the accepted excess."""
         registration = await self._ports.queries.registration(body.registration)
-        cached_event = None if registration is None else await self._event_cache.find(registration.event)
-        if (
-            registration is None
-            or cached_event is None
-            or cached_event.event.organizer != record.document.organizer
-        ):
+        if registration is None:
+            raise Problem("unknown_registration")
+        cached_event = await self._event_cache.find(registration.event)
+        if cached_event.event.organizer != record.document.organizer:
             raise Problem("unknown_registration")
         if not registration.has_price() or registration.currency != record.value.currency:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
@@ -230,14 +228,13 @@ async def describe(
     """Build the API representation of an item returned by `UnaccountedStore.unsettled`."""
     record = item[0]
     unaccounted = record.value
-    provider_payment = record.value.listed
-    name, email = (
-        ("", "") if provider_payment is None else (provider_payment.payer_name, provider_payment.payer_email)
-    )
+    provider_payment = unaccounted.listed
+    name = email = title = ""
+    if provider_payment is not None:
+        name, email, title = provider_payment.payer_name, provider_payment.payer_email, provider_payment.title
     if not email and (payer := await _payer(queries, vault, payments, record)):
         name = name or payer.name
         email = payer.email
-    title = "" if provider_payment is None else provider_payment.title
     if not title and record.document.event and (view := await queries.event(record.document.event)):
         title = view.event.spec.title.best("")
     is_payment = unaccounted.kind is UnaccountedKind.UNKNOWN_PAYMENT

@@ -57,13 +57,10 @@ class UnaccountedWork:
         unaccounted = deepcopy(record.value)
         # The provider need not be asked about settled payments, nor about unexpected refunds, which share
         # this store but lack the provider's description of a payment (`listed`).
-        if unaccounted.listed is None or unaccounted.state in (
-            UnaccountedState.HANDLED,
-            UnaccountedState.ASSIGNED,
-        ):
-            return await self._save(
-                record, unaccounted, archive=not await self._store.is_unsettled(unaccounted)
-            )
+        is_settled = unaccounted.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED)
+        if unaccounted.listed is None or is_settled:
+            needs_action = await self._store.is_unsettled(unaccounted)
+            return await self._save(record, unaccounted, archive=not needs_action)
         account = await self._payments.accounts.current_account(organizer)
         if account is None:  # the organizer has no provider account any more
             if unaccounted.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
@@ -141,7 +138,8 @@ class UnaccountedWork:
                 requested_refund = ProviderRefund("", RefundState.FAILED, str(error))
             refunds = [*refunds, replace(requested_refund, amount_minor=refundable_minor)]
             unaccounted.book("refund", -_sent_minor(refunds), now_ms)
-        unaccounted.detail = unaccounted.detail if requested_refund is None else requested_refund.detail
+        if requested_refund is not None:
+            unaccounted.detail = requested_refund.detail
         waiting_minor = sum(refund.amount_minor for refund in refunds if refund.awaits_balance)
         # If held-back refunds cover all that is left, the organizer has nothing more to decide.
         if 0 < unaccounted.left_minor <= waiting_minor:

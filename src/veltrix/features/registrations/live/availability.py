@@ -159,11 +159,12 @@ class SeatStreams:
         is_organizer = can_read_as_organizer(request.key, event)
         if event.status is EventStatus.DRAFT and not is_organizer:
             raise Problem("unknown_event")
-        for idle_event in [
-            idle_event
-            for idle_event, by_audience in self._updates_by_event.items()
+        idle_events = [
+            event_id
+            for event_id, by_audience in self._updates_by_event.items()
             if not any(updates.watched for updates in by_audience.values())
-        ]:
+        ]
+        for idle_event in idle_events:
             del self._updates_by_event[idle_event]
             self._cache_updates.unwatch(idle_event)
         updates = self._updates_by_event.setdefault(event.id, {}).setdefault(

@@ -53,7 +53,7 @@ from veltrix.foundation.web.requests import HttpRequest
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
-from veltrix.ports.notification.notices import Deliveries, NoticeFilter
+from veltrix.ports.notification.notices import Deliveries, Notice, NoticeFilter
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
@@ -335,28 +335,26 @@ class RegistrationSource:
             self._schedule_poll(_POLL_DELAYS_S[min(self._poll_count, len(_POLL_DELAYS_S) - 1)])
             self._poll_count += 1
         now_ms = self._changes.clock.now_ms()
-        return _encoder.encode(
-            Notices(
-                [
-                    NoticeChange(
-                        delivery.notice.id,
-                        delivery.notice.kind,
-                        delivery.notice.channel,
-                        delivery.shown_status,
-                        format_timestamp(delivery.notice.created_ms),
-                    )
-                    for delivery in deliveries
-                    if not delivery.notice.to_endpoint  # omit webhooks
-                    and (
-                        self._recipient_hash is None  # holders do not see scheduled reminders
-                        or (
-                            self._recipient_hash == delivery.notice.recipient
-                            and delivery.notice.created_ms <= now_ms
-                        )
-                    )
-                ]
+        notices = [
+            NoticeChange(
+                delivery.notice.id,
+                delivery.notice.kind,
+                delivery.notice.channel,
+                delivery.shown_status,
+                format_timestamp(delivery.notice.created_ms),
             )
-        )
+            for delivery in deliveries
+            if self._is_shown(delivery.notice, now_ms)
+        ]
+        return _encoder.encode(Notices(notices))
+
+    def _is_shown(self, notice: Notice, now_ms: int) -> bool:
+        """Organizers see every mail. Holders see only their own, without reminders that are not due yet."""
+        if notice.to_endpoint:  # a webhook
+            return False
+        if self._recipient_hash is None:
+            return True
+        return notice.recipient == self._recipient_hash and notice.created_ms <= now_ms
 
     def _schedule_poll(self, delay_s: float) -> None:
         if self._timer is not None:
@@ -412,9 +410,8 @@ class ChangeStreams:
         if event.organizer != request.organizer_key.organizer:
             raise Problem("unknown_event")
         id_ranges = await self._restores.id_ranges()
-        for idle_event in [
-            idle_event for idle_event, cache in self._caches_by_event.items() if not cache.clients
-        ]:
+        idle_events = [event_id for event_id, cache in self._caches_by_event.items() if not cache.clients]
+        for idle_event in idle_events:
             del self._caches_by_event[idle_event]
         cache = self._caches_by_event.setdefault(
             event.id, EventFactCache(self._queries, self._settings, event.id, id_ranges)

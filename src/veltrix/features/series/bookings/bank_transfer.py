@@ -42,15 +42,16 @@ def shared_transfer_view(
     if account is None or not by_transfer or not due_minor:
         return None
     held_until_ms = shared_deadline_ms(booked.registration for booked in occurrences if booked.is_active)
-    due_ms = held_until_ms or account.due_ms(
-        first.decided_ms, known_or(spec.starts_ms(), limits.CLOCK_MAX_MS)
-    )
+    starts_ms = known_or(spec.starts_ms(), limits.CLOCK_MAX_MS)
+    due_ms = held_until_ms or account.due_ms(first.decided_ms, starts_ms)
     deadline: Instant = due_ms
     day = local_day(due_ms, spec.time_zone)
-    in_time = fmt.now_ms < due_ms
+    is_before_deadline = fmt.now_ms < due_ms
     invoice = open_invoice(first, order_of(first))
     if invoice and not held_until_ms and invoice.due not in (UNSET, day.isoformat()):
         deadline = f"{invoice.due}T23:59"
-        in_time = local_day(fmt.now_ms, spec.time_zone) <= date.fromisoformat(str(invoice.due))
+        is_before_deadline = local_day(fmt.now_ms, spec.time_zone) <= date.fromisoformat(str(invoice.due))
     amount = fmt.money(due_minor, first.currency)
-    return describe_transfer(spec, payment_reference(first), amount, deadline if in_time else None, fmt)
+    return describe_transfer(
+        spec, payment_reference(first), amount, deadline if is_before_deadline else None, fmt
+    )

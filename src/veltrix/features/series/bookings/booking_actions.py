@@ -316,7 +316,7 @@ class BookingActions:
         if progress.undecided is UNSET:
             occurrences = await self.booking_lookup.refund_group(registration)
             undecided_minor = total_retainable(occurrences)
-            progress.undecided = [booked.registration.id for booked in occurrences if undecided_minor]
+            progress.undecided = [booked.registration.id for booked in occurrences] if undecided_minor else []
             return Step.CONTINUE
         updated = list[BookedOccurrence]()
         combined_mail = len(progress.undecided) > 1
@@ -576,8 +576,8 @@ def split_payment(
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
         unpaid = [(booked, _never_paid_minor(booked)) for booked in occurrences]
         cap_rounds = [
-            [(booked, fee_and_price_minor[index]) for booked, fee_and_price_minor in unpaid]
-            for index in (0, 1)
+            [(booked, fee_minor) for booked, (fee_minor, _) in unpaid],
+            [(booked, price_minor) for booked, (_, price_minor) in unpaid],
         ]
     elif amount_minor >= 0:  # an ordinary payment
         cap_rounds = [[(booked, booked.payable_minor) for booked in occurrences]]

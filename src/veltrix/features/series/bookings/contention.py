@@ -3,6 +3,9 @@
 A booking is an order for several dates, which gets all of them or none. It holds seats provisionally, and
 releases them if one date is full. For example, Ada holds the last seat on Monday, but is about to release it
 because Tuesday is full. Bo, who was just refused on Monday, should not be told that Monday is sold out.
+
+`BookingOperations` therefore asks `sold_out` whether to report the refusal, to retry, or to wait. Seats are
+counted by pool, a capacity that ticket types share.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 _HELD: Final = frozenset({RegistrationStatus.HELD})
 _HELD_OR_RELEASED: Final = _HELD | {RegistrationStatus.CANCELLED}
 _PROVISIONAL_STAGES: Final = frozenset({BookingStage.TAKING, BookingStage.RELEASING, BookingStage.RELEASED})
+"""The stages of a booking that may yet release its seats, or is doing so."""
 
 
 class SeatContention:
@@ -32,7 +36,8 @@ class SeatContention:
         self._queries = queries
         self._bookings = bookings
         self._log_generation = log_generation
-        self._counting: dict[str, asyncio.Task[Counter[str]]] = {}
+        self._running_counts: dict[str, asyncio.Task[Counter[str]]] = {}
+        """The counts of seats that are in progress, by event id."""
 
     async def sold_out(self, tickets: Mapping[str, Sequence[str]], refused: str) -> list[str] | None:
         """Return the ids of the sold-out events, after the event `refused` has rejected a booking as full.
@@ -41,27 +46,36 @@ class SeatContention:
         room now, and None while the result depends on provisional holds.
         """
         views = [view for event in tickets if (view := await self._queries.event(event)) is not None]
-        full = [
-            view
-            for view in views
-            if not _fits(view.event.spec, tickets[view.event.id], _free_seats(view))
-            or (view.event.id == refused and view.waiting)  # people on its waitlist get free seats first
-        ]
+        full = []
+        for view in views:
+            has_room = _fits(view.event.spec, tickets[view.event.id], _free_seats(view))
+            # People on the refusing event's waitlist get its free seats first.
+            if not has_room or (view.event.id == refused and view.waiting):
+                full.append(view)
+        if not full:
+            return []
         for view in full:
-            spec, event = view.event.spec, view.event.id
-            if view.waiting or not _fits(spec, tickets[event], await self._attainable_seats(view)):
+            if await self._stays_full(view, tickets[view.event.id]):
                 return [full_view.event.id for full_view in full]
-        return None if full else []
+        return None
+
+    async def _stays_full(self, view: EventView, ticket_types: Sequence[str]) -> bool:
+        """Whether the event lacks room for these tickets even if all provisional holds are released."""
+        if view.waiting:  # released seats go to the waitlist
+            return True
+        return not _fits(view.event.spec, ticket_types, await self._attainable_seats(view))
 
     async def _attainable_seats(self, view: EventView) -> Counter[str]:
         """The free and the provisionally held seats of each pool. Concurrent callers share one count."""
         event = view.event.id
-        if event not in self._counting:
-            self._counting[event] = task = asyncio.create_task(self._count(view), name="bookings/contention")
-            task.add_done_callback(lambda _: self._counting.pop(event))
-        return await asyncio.shield(self._counting[event])
+        if event not in self._running_counts:
+            self._running_counts[event] = task = asyncio.create_task(
+                self._count_attainable_seats(view), name="bookings/contention"
+            )
+            task.add_done_callback(lambda _: self._running_counts.pop(event))
+        return await asyncio.shield(self._running_counts[event])
 
-    async def _count(self, initial_view: EventView) -> Counter[str]:
+    async def _count_attainable_seats(self, initial_view: EventView) -> Counter[str]:
         """Count the free and provisionally held seats per pool.
 
         Bookings continue between the reads. No seat is missed, because a hold that occupies a seat in
@@ -80,11 +94,8 @@ class SeatContention:
         for hold in holds.values():
             booking = await self._bookings.get(event.organizer, hold.booking or "")
             if booking is not None and booking.value.stage in _PROVISIONAL_STAGES:
-                seats.update(
-                    _seats_by_pool(
-                        later_view.event.spec, [ticket.ticket_type for ticket in hold.places(with_ended=True)]
-                    )
-                )
+                held_types = [ticket.ticket_type for ticket in hold.places(with_ended=True)]
+                seats.update(_seats_by_pool(later_view.event.spec, held_types))
         return seats
 
     async def _load_booking_registrations(self, selection: Filter, after: int) -> dict[str, Registration]:
@@ -101,9 +112,12 @@ def _free_seats(view: EventView) -> Counter[str]:
 
 
 def _seats_by_pool(spec: EventSpec, ticket_types: Sequence[str]) -> Counter[str]:
-    return Counter(
-        pool for key in ticket_types if (ticket_type := spec.ticket_type(key)) for pool in ticket_type.pools
-    )
+    """Count the seats that these tickets, given by the keys of their types, need from each pool."""
+    seats = Counter[str]()
+    for key in ticket_types:
+        if ticket_type := spec.ticket_type(key):
+            seats.update(ticket_type.pools)
+    return seats
 
 
 def _fits(spec: EventSpec, ticket_types: Sequence[str], seats: Counter[str]) -> bool:

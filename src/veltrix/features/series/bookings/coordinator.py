@@ -254,10 +254,8 @@ class BookingCoordinator:
             if now_ms < request_ms:
                 return request_ms
             booking.payment_requested = True
-        return (
-            max([now_ms, *(registration.hold_deadline_ms or 0 for registration in unpaid)])
-            + _DEADLINE_GRACE_MS
-        )
+        deadlines_ms = [registration.hold_deadline_ms or 0 for registration in unpaid]
+        return max([now_ms, *deadlines_ms]) + _DEADLINE_GRACE_MS
 
     async def _awaits_bank_transfer(self, booking: Booking, registrations: Sequence[Registration]) -> bool:
         """Return whether the booking must wait for a bank transfer and its first occurrence has not expired.

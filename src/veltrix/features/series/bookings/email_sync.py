@@ -162,12 +162,11 @@ class EmailSync:
             return At(self._clock.now_ms() + _POLL_MS) if progress.polls < _POLLS_MAX else Step.DONE
         _, result = decided
         before_and_after = None if result is None else await corrected_buyer(self._queries, result.fact)
-        # Finish if no address was corrected. Repeat the step if the address changed again while being copied.
-        return (
-            Step.DONE
-            if before_and_after is None or await self._propagate(context, *before_and_after)
-            else Step.CONTINUE
-        )
+        if before_and_after is None:  # no address was corrected
+            return Step.DONE
+        # Repeat the step if the address changed again while being copied.
+        is_complete = await self._propagate(context, *before_and_after)
+        return Step.DONE if is_complete else Step.CONTINUE
 
     async def _require_all_decided(self, event: str) -> None:
         """Raise `Problem` while the correction may still wait in the log."""
@@ -193,11 +192,11 @@ class EmailSync:
             if not context.key.can_access_event(other.registration.event):
                 continue
             (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.payload])
-            if person is not None and same_email(person.email, current_person.email):
+            if person is None:
+                continue
+            if same_email(person.email, current_person.email):
                 corrected.append(other)
-            elif person is not None and any(
-                old and same_email(person.email, old.email) for old in earlier_versions
-            ):
+            elif any(old and same_email(person.email, old.email) for old in earlier_versions):
                 # Pause this background job while the system is busy.
                 await context.throttle()
                 corrected.append(await self._correct(context, other, person, current_person.email))
@@ -220,15 +219,10 @@ class EmailSync:
         One mail lists all valid tickets. Any other registration gets a separate mail only if it is the
         `source` of the correction or a refund is due.
         """
-        buyer_occurrences = [
-            (
-                buyer,
-                BookedOccurrence(
-                    buyer.registration, (await self._event_cache.latest(buyer.registration.event)).event
-                ),
-            )
-            for buyer in corrected
-        ]
+        buyer_occurrences = []
+        for buyer in corrected:
+            event = (await self._event_cache.latest(buyer.registration.event)).event
+            buyer_occurrences.append((buyer, BookedOccurrence(buyer.registration, event)))
         still_owned = [occurrence for buyer, occurrence in buyer_occurrences if buyer.is_holder]
         if any(occurrence.registration.id != source.registration.id for occurrence in still_owned):
             await self._mails.notify_new_links(organizer, dedup_key, still_owned)
@@ -294,10 +288,8 @@ class EmailSync:
         envelope = self._submitter.envelope(
             request, cached_event, command, fingerprint_content((_ROUTE, name))
         )
-        envelope.version, envelope.holder = (
-            registration.version,
-            registration.holder if by_registrant else None,
-        )
+        envelope.version = registration.version
+        envelope.holder = registration.holder if by_registrant else None
         result = await self._submitter.gateway.append_and_wait(
             envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
         )
@@ -308,13 +300,11 @@ class EmailSync:
             self._audit_log.add(
                 "changeRegistration", context.key, registration.id, registration.event, decision
             )
-        before_and_after = (
-            None
-            if result.result_fact is None
-            else await corrected_buyer(self._queries, result.result_fact.fact)
-        )
+        assert result.result_fact is not None, "the correction was accepted"
+        before_and_after = await corrected_buyer(self._queries, result.result_fact.fact)
         assert before_and_after is not None, "the correction was accepted"
-        return before_and_after[1]
+        _, after = before_and_after
+        return after
 
     async def _reload(self, buyer: BuyerContact) -> BuyerContact | None:
         """The buyer's present data; None if they have transferred the registration and kept no order."""

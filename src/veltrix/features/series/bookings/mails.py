@@ -116,8 +116,9 @@ class BookingMails:
         If the buyer pays in several bank transfers, a new confirmation is sent whenever more occurrences are
         paid. A booking of a single occurrence gets the ordinary confirmation instead.
         """
+        active = await self._active_registrations(booking)
         booked = [
-            pair for pair in await self._active_registrations(booking) if not is_held_until_paid(pair[0])
+            (registration, spec) for registration, spec in active if not is_held_until_paid(registration)
         ]
         if booked and len(booking.dates) > _SINGLE_OCCURRENCE:
             # For a transfer that arrives in parts, `announced` lists the registrations confirmed so far; more
@@ -147,7 +148,7 @@ class BookingMails:
         specs = [
             (await self._event_cache.find(registration.event)).event.spec for registration in registrations
         ]
-        return sorted(zip(registrations, specs, strict=True), key=lambda pair: pair[1].planned_start_ms())
+        return sorted(zip(registrations, specs, strict=True), key=_planned_start_ms)
 
     async def notify_released(
         self, organizer: str, booking_id: str, registrations: Sequence[Registration]
@@ -163,7 +164,7 @@ class BookingMails:
             if not (registration.is_passed_on or has_own_mail):
                 booked.append((registration, occurrence.event.spec))
         if booked:
-            booked.sort(key=lambda pair: pair[1].planned_start_ms())
+            booked.sort(key=_planned_start_ms)
             await self._send(organizer, booked, self._cancellation_mail, f"{booking_id} released")
 
     async def notify_paid_or_cancelled(
@@ -202,7 +203,7 @@ class BookingMails:
         passes = [(registration, spec) for registration, spec in booked if pass_terms_of(spec, registration)]
         upcoming = [pair for pair in booked if pair not in passes and not pair[1].has_ended(now_ms)]
         if passes or upcoming:
-            upcoming.sort(key=lambda pair: pair[1].planned_start_ms())
+            upcoming.sort(key=_planned_start_ms)
             await self._send(organizer, [*passes, *upcoming], self._new_links_mail, dedup_key)
 
     async def _send(
@@ -299,7 +300,9 @@ class BookingMails:
         )
 
     async def _cancellation_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
-        cancelled = [pair for pair in booked if pair[0].status not in ACTIVE]
+        cancelled = [
+            (registration, spec) for registration, spec in booked if registration.status not in ACTIVE
+        ]
         return BookingCancelledMail(
             fmt.language,
             title=_titles(booked, fmt),
@@ -318,7 +321,8 @@ class BookingMails:
         return BookingRefundDecidedMail(fmt.language, title, refund, url)
 
     async def _payment_request_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
-        (first, spec), occurrences = booked[0], await self._with_events(booked)
+        first, spec = booked[0]
+        occurrences = await self._with_events(booked)
         due_minor = total_amount_due(occurrences)
         deadline_ms = shared_deadline_ms(registration for registration, _ in booked)
         return BookingHeldMail(
@@ -336,10 +340,12 @@ class BookingMails:
 
         Each date links to its own page, which stays valid if the first date is transferred.
         """
-        (first, spec), occurrences = booked[0], await self._with_events(booked)
+        first, spec = booked[0]
+        occurrences = await self._with_events(booked)
         due_minor = total_amount_due(occurrences)
         paid_minor = booking_statement(occurrences).paid_minor
         at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR
+        due_label = "at_door" if at_door else "due"
         schedules_with_urls = [
             (scheduled_for(registration, spec), self._page_url(registration)) for registration, spec in booked
         ]
@@ -353,7 +359,7 @@ class BookingMails:
             card=dates_card(schedules_with_urls, fmt, details),
             first_day=fmt.day(schedules_with_urls[0][0].starts_ms(), spec.time_zone),
             amount=_format_amount(due_minor, booked, fmt),
-            amount_label=("at_door" if at_door else "due") if due_minor else "",
+            amount_label=due_label if due_minor else "",
             paid=_format_amount(paid_minor, booked, fmt) if paid_minor else "",
             missing_files=missing_files_text(
                 spec.form, first, replace(personal_data, tickets={}), fmt.language
@@ -380,6 +386,11 @@ class BookingMails:
 
     def _page_url(self, registration: Registration) -> str:
         return self._links.page(self._links.signer.link(registration.id, registration.holder))
+
+
+def _planned_start_ms(booked: tuple[Registration, EventSpec]) -> int:
+    _, spec = booked
+    return spec.planned_start_ms()
 
 
 def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:

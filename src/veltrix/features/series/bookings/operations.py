@@ -279,9 +279,8 @@ class BookingOperations:
             sold_out_events = await self._contention.sold_out(ticket_types_by_event, refused_event)
             # None means that other bookings' holds leave the answer open. An empty result allows a retry, but
             # only after this attempt has released its own holds.
-            if sold_out_events or (
-                sold_out_events is not None and record.value.stage is BookingStage.RELEASED
-            ):
+            may_retry = sold_out_events == [] and record.value.stage is BookingStage.RELEASED
+            if sold_out_events is not None and (sold_out_events or may_retry):
                 decided = msgspec.structs.replace(
                     record.value, sold_out=sold_out_events, retried=not sold_out_events
                 )
@@ -384,10 +383,10 @@ class BookingOperations:
         """Raise `Problem` if a new booking of these events is not accepted now."""
         if request.key is None:
             await self._require_whole_course(cached_events, body)
-            if len(cached_events) > 1 and (
-                faults := await self._separate_booking_faults(cached_events, body, request.language)
-            ):
-                raise Problem("dates_refused", errors=faults)
+            if len(cached_events) > 1:
+                faults = await self._separate_booking_faults(cached_events, body, request.language)
+                if faults:
+                    raise Problem("dates_refused", errors=faults)
         for cached in cached_events:
             # Reject the request if the partition or the event is overloaded.
             self._submitter.gateway.admit(cached.partition, cached.event.id, newcomer=True)

@@ -60,9 +60,8 @@ class RelatedRegistrations:
                 continue
             # Each successive holder of a registration has their own order id. `order_of` is the current one.
             buyer_gave_it_away = any(former.order == buyer.order for former in related.former_holders or ())
-            if contact := await find_buyer(
-                self._queries, related, buyer.order if buyer_gave_it_away else order_of(related)
-            ):
+            order = buyer.order if buyer_gave_it_away else order_of(related)
+            if contact := await find_buyer(self._queries, related, order):
                 contacts.append(contact)
         return contacts
 
@@ -85,12 +84,8 @@ class RelatedRegistrations:
         if predecessors and predecessors[-1].is_passed_on:  # received by transfer, and then rebooked
             return rebooking_ids
         # Add the dates that were booked together with the oldest registration in the chain of rebookings.
-        return [
-            *rebooking_ids,
-            *await self._bookings.related_registration_ids(
-                event.organizer, [registration, *predecessors][-1]
-            ),
-        ]
+        oldest = predecessors[-1] if predecessors else registration
+        return [*rebooking_ids, *await self._bookings.related_registration_ids(event.organizer, oldest)]
 
     async def _rebooked_to(self, organizer: str, registration_id: str) -> list[str]:
         """Return the ids of the registrations that successively replaced this one, the earliest first."""
@@ -113,9 +108,10 @@ class RelatedRegistrations:
         }
         predecessors = list[Registration]()
         last_id = registration.id
-        while last_id in old_id_by_new_id and (
-            replaced := await self._queries.registration(old_id_by_new_id.pop(last_id))
-        ):
+        while last_id in old_id_by_new_id:
+            replaced = await self._queries.registration(old_id_by_new_id.pop(last_id))
+            if replaced is None:
+                break
             predecessors.append(replaced)
             if replaced.is_passed_on:
                 break

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Withdraw
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.outcomes import Refusal
@@ -30,7 +31,9 @@ class Gifts:
     async def withdrawable(self, access: RegistrationAccess) -> list[Registration]:
         """Return the passes that the caller has given away and may still withdraw from."""
         spec, now_ms = access.cached_event.event.spec, self.clock.now_ms()
-        return [gift for gift in await self._given(access) if giver_may_withdraw(spec, gift, now_ms)]
+        return [
+            gift for gift in await self._passes_given_away(access) if giver_may_withdraw(spec, gift, now_ms)
+        ]
 
     async def withdraw(self, access: RegistrationAccess) -> None:
         """Withdraw from the purchase of the unused gifts.
@@ -39,8 +42,11 @@ class Gifts:
         """
         gifts = await self.withdrawable(access)
         # If there is nothing else to withdraw, try the other gifts, so that the caller gets their refusal.
-        for gift in gifts or ([] if holds_pass(access) else await self._given(access)):
-            command, name = Withdraw(gift.id, by_giver=True), f"withdraw/{gift.id}/{gift.version}"
+        if not gifts and not holds_pass(access):
+            gifts = await self._passes_given_away(access)
+        for gift in gifts:
+            command = Withdraw(gift.id, by_giver=True)
+            name = f"withdraw/{gift.id}/{gift.version}"
             # The version makes sure that the gift has not been passed on again.
             decided = await self.commands.submit_named(
                 access.cached_event, command, "card", name, gift.version
@@ -50,7 +56,7 @@ class Gifts:
             if decided.decision.refusal:
                 raise Problem(decided.decision.refusal)
 
-    async def _given(self, access: RegistrationAccess) -> list[Registration]:
+    async def _passes_given_away(self, access: RegistrationAccess) -> list[Registration]:
         """Return the active passes that others hold, and that are charged to the caller's order."""
         spec, own = access.cached_event.event.spec, access.registration
         is_buyer = access.ticket_number is None and (
@@ -65,16 +71,20 @@ class Gifts:
         found = [own]
         for registration in found:  # the list grows, so that further transfers are followed too
             for received_id in transferred_registration_ids(registration):
-                if len(found) < limits.TRANSFERS_FOLLOWED_MAX and (
-                    received := await self.queries.registration(received_id)
-                ):
-                    found += [received]
-        return [
-            gift
-            for gift in found
-            if gift.status in ACTIVE and order_of(gift) != access.order and pass_terms_of(spec, gift)
-            if gift.account and {charge.order for charge in gift.account.charges} == {access.order}
-        ]
+                if len(found) >= limits.TRANSFERS_FOLLOWED_MAX:
+                    break
+                if received := await self.queries.registration(received_id):
+                    found.append(received)
+        return [registration for registration in found if _is_gift_from(access.order, spec, registration)]
+
+
+def _is_gift_from(order: str, spec: EventSpec, registration: Registration) -> bool:
+    """Whether the registration is an active pass that somebody else holds, charged only to this order."""
+    if registration.status not in ACTIVE or order_of(registration) == order:
+        return False
+    if not (pass_terms_of(spec, registration) and registration.account):
+        return False
+    return {charge.order for charge in registration.account.charges} == {order}
 
 
 def holds_pass(access: RegistrationAccess) -> bool:

@@ -198,11 +198,10 @@ class PassSaleOperations:
         summary = PassSaleOut(event=None, url=None, offers=[], sold=0, visits=0, used=0, left=0)
         if view is None:
             return summary
-        spec, summary.open = view.event.spec, view.event.status is EventStatus.OPEN
-        summary.event, summary.url = (
-            view.event.id,
-            f"{self._settings.current.base_url}/e/{view.event.organizer}/{spec.slug}",
-        )
+        spec = view.event.spec
+        summary.open = view.event.status is EventStatus.OPEN
+        summary.event = view.event.id
+        summary.url = f"{self._settings.current.base_url}/e/{view.event.organizer}/{spec.slug}"
         summary.offers = [
             OfferedPass(
                 ticket_type.key,
@@ -228,9 +227,8 @@ class PassSaleOperations:
                 summary.sold += len(pass_terms_of(spec, registration))
                 summary.visits += total_visits(spec, registration)
                 summary.used += len(pass_state(registration).uses)
-                summary.left += (
-                    visits_left(spec, registration) if now_ms < valid_until_ms(spec, registration) else 0
-                )
+                if now_ms < valid_until_ms(spec, registration):
+                    summary.left += visits_left(spec, registration)
 
     async def step(self, context: _Context) -> NextStep:
         """Create the event that sells passes, or add a ticket type to the existing one."""

@@ -129,12 +129,13 @@ class PassSaleSync:
         is_endless = not is_finite(series.calendar, series.zone)
         occurrence_body = series.template
         on_sale = series.open and (is_endless or bool(occurrences))
-        for occurrence in () if series.open else occurrences:
-            view = await self._queries.event(occurrence.event) if occurrence.event else None
-            if view is not None and view.event.status in PUBLISHED_STATUSES:
-                occurrence_body = await self._body_of(view.event)
-                on_sale = True
-                break
+        if not series.open:
+            for occurrence in occurrences:
+                view = await self._queries.event(occurrence.event) if occurrence.event else None
+                if view is not None and view.event.status in PUBLISHED_STATUSES:
+                    occurrence_body = await self._body_of(view.event)
+                    on_sale = True
+                    break
         last_start = "" if is_endless else _last_start(series, now_ms)
         return await self._settings_of(organizer, occurrence_body, last_start, on_sale=on_sale)
 
@@ -227,9 +228,8 @@ class PassSaleSync:
     async def _should_resume(self, sale: Event, settings: PassSaleSettings) -> bool:
         """Whether an ended sale should reopen, because the series has a new occurrence on sale."""
         # An occurrence still counts as upcoming in the minute of its start, in which the sale ends.
-        has_time_left = not settings.last or settings.last > local_time(
-            self._clock.now_ms(), sale.spec.time_zone
-        )
+        now = local_time(self._clock.now_ms(), sale.spec.time_zone)
+        has_time_left = not settings.last or settings.last > now
         return (
             settings.on_sale
             and has_time_left
@@ -387,18 +387,14 @@ def pass_sale_fields(
         if ticket_type["card"]
     }
     # A code that unlocks an occurrence's ticket type unlocks the passes whose visits book that type.
-    codes = {
-        name: [
-            code | {"categories": pass_keys}
-            for code in settings.codes.get(name, ())
-            if (
-                pass_keys := [
-                    key for key, ticket_key in ticket_key_by_pass.items() if ticket_key in code["categories"]
-                ]
-            )
-        ]
-        for name in _CODE_LISTS
-    }
+    codes: dict[str, list[dict[str, Any]]] = {name: [] for name in _CODE_LISTS}
+    for name in _CODE_LISTS:
+        for code in settings.codes.get(name, ()):
+            pass_keys = [
+                key for key, ticket_key in ticket_key_by_pass.items() if ticket_key in code["categories"]
+            ]
+            if pass_keys:
+                codes[name].append(code | {"categories": pass_keys})
     fields = settings.fields | codes
     if {ticket_type["card"]["visits"] for ticket_type in ticket_types if ticket_type["card"]} == {1}:
         fields["title"] = gift_sale_title(fields["title"])
@@ -411,10 +407,12 @@ def pass_tax(ticket_type: Mapping[str, Any], price_minor: int) -> dict[str, Any]
     Parts with their own rate keep their share: €2 for drinks in a €10 ticket become €18 in a €90 pass.
     """
     ticket_minor = ticket_type["price"]["amount_minor"]
-    parts = [
-        part | {"amount_minor": price_minor * part["amount_minor"] // ticket_minor}
-        for part in (ticket_type["tax_parts"] if ticket_minor else ())
-    ]
+    parts = []
+    if ticket_minor:
+        parts = [
+            part | {"amount_minor": price_minor * part["amount_minor"] // ticket_minor}
+            for part in ticket_type["tax_parts"]
+        ]
     return {"tax_percent": ticket_type["tax_percent"], "tax_parts": parts}
 
 
@@ -455,15 +453,15 @@ def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) ->
         ticket_type["key"] for ticket_type in occurrence["categories"] if ticket_type.get("needs_code")
     }
     # A code with `locks` is required for its ticket types, or for all types if it names none.
-    locked_keys.update(
-        key for _, code in codes if code["locks"] for key in code["categories"] or settings.tickets
-    )
+    for _, code in codes:
+        if code["locks"]:
+            locked_keys.update(code["categories"] or settings.tickets)
     settings.locked = sorted(locked_keys)
     for list_name, code in codes:
+        unlocks_all = code["locks"] and not code["categories"]
+        unlocked_keys = locked_keys if unlocks_all else locked_keys.intersection(code["categories"] or ())
         # Codes that unlock nothing, such as mere discounts, are not inherited.
-        if unlocked_keys := locked_keys.intersection(
-            code["categories"] or (locked_keys if code["locks"] else ())
-        ):
+        if unlocked_keys:
             inherited = {field: code[field] for field in _CODE_FIELDS if field in code}
             settings.codes.setdefault(list_name, []).append(inherited | {"categories": sorted(unlocked_keys)})
 
@@ -486,12 +484,12 @@ def _synced_ticket_type(
     The VAT is left alone if the organizer has set different rates on the pass.
     """
     visit_type_key = (pass_type["card"] or {}).get("ticket", "")
-    if (is_locked := visit_type_key in new_settings.locked) != (visit_type_key in old_settings.locked):
+    was_locked = visit_type_key in old_settings.locked
+    is_locked = visit_type_key in new_settings.locked
+    if is_locked != was_locked:
         pass_type = pass_type | {"needs_code": is_locked}
-    old_visit_type, new_visit_type = (
-        old_settings.tickets.get(visit_type_key),
-        new_settings.tickets.get(visit_type_key),
-    )
+    old_visit_type = old_settings.tickets.get(visit_type_key)
+    new_visit_type = new_settings.tickets.get(visit_type_key)
     if (
         old_visit_type is None
         or new_visit_type is None

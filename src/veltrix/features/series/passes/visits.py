@@ -144,11 +144,10 @@ class VisitStore:
         # A ticket that a pass pays for has no price of its own.
         if ticket.is_donation or ticket.tickets(with_ended=True)[0].price_minor:
             return False
-        while (
-            ticket.account
-            and ticket.account.origin
-            and (origin := await queries.registration(ticket.account.origin))
-        ):
+        while ticket.account and ticket.account.origin:
+            origin = await queries.registration(ticket.account.origin)
+            if origin is None:
+                break
             ticket = origin
         if ticket.visit:
             return True
@@ -410,9 +409,9 @@ class PassVisits:
         visit_pass = await self._current_pass(record)
         # It is too late to cancel the ticket. Watch it for as long as its occurrence may be called off.
         if status is EventStatus.ENDED or (visit_pass is not None and spec.has_begun(now_ms)):
-            until_ms = spec.effective_end_ms() + (
-                0 if ticket.checked_in() else limits.RESCHEDULE_UNATTENDED_MS
-            )
+            until_ms = spec.effective_end_ms()
+            if not ticket.checked_in():
+                until_ms += limits.RESCHEDULE_UNATTENDED_MS
             return 0 if until_ms <= now_ms else until_ms
         if ticket.status in ACTIVE and not _covers(visit_pass, ticket):
             if not await self._cancel_ticket(record, ticket, occurrence):
@@ -487,9 +486,10 @@ class PassVisits:
         await self._queries.sync_reads()
         # If the pass is transferred just before the command, the visit moves with it, so try the new pass
         # too.
-        while (
-            visit_pass := await self._current_pass(record)
-        ) is not None and visit_pass.id not in tried_pass_ids:
+        while True:
+            visit_pass = await self._current_pass(record)
+            if visit_pass is None or visit_pass.id in tried_pass_ids:
+                break
             command = ReturnVisit(visit_pass.id, record.id)
             if usable_until_ms:
                 await self._series.pass_sales.note_returned_visit(sale.event, visit_pass.id)

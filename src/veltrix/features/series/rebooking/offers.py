@@ -150,12 +150,13 @@ class Rebookings:
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
         allows_duplicate = by_staff and not series.only_together
         offers = list[EventView]()
-        for occurrence in [
+        candidates = [
             occurrence
             for occurrence in upcoming_occurrences(series, now_ms)
             if occurrence.event and occurrence.event != event.id and target_id in (None, occurrence.event)
             if occurrence.starts.startswith(month)
-        ][:searched]:
+        ]
+        for occurrence in candidates[:searched]:
             await asyncio.sleep(0)  # let other requests run, since reads from SQLite never suspend
             view = await self._ports.queries.event(occurrence.event)
             if (
@@ -228,10 +229,8 @@ class Rebookings:
         for ticket, target_type_key in zip(
             tickets, ticket_types_at(target, (ticket.ticket_type for ticket in tickets)), strict=True
         ):
-            target_type, source_type = (
-                spec.ticket_type(target_type_key),
-                source.spec.ticket_type(target_type_key),
-            )
+            target_type = spec.ticket_type(target_type_key)
+            source_type = source.spec.ticket_type(target_type_key)
             assert target_type is not None, "the check for room has found this ticket type"
             # The target offers another price step, such as regular instead of early bird.
             if target_type_key != ticket.ticket_type and not allows_any_price_step:
@@ -278,12 +277,12 @@ class Rebookings:
         `by_link` is true if the ticket holder asks, and false for staff.
         """
         job = await self._earlier_job(registration, event, target_id)
-        if job is None and any(
-            has_room_for(view, registration, self._ports.clock.now_ms(), slot, by_staff=not by_link)
-            for view in await self.alternatives(
-                registration, event, by_staff=not by_link, target_id=target_id
-            )
-            or ()
+        offers = None
+        if job is None:
+            offers = await self.alternatives(registration, event, by_staff=not by_link, target_id=target_id)
+        now_ms = self._ports.clock.now_ms()
+        if offers and any(
+            has_room_for(view, registration, now_ms, slot, by_staff=not by_link) for view in offers
         ):
             if by_link:
                 await self._mail_limit.check_rebooking(event.organizer, registration, target_id)
@@ -365,10 +364,11 @@ class Rebookings:
                 existing_job = await self._jobs.records.get(
                     event.organizer, JobRunner.id_of(api_key, kind, event.id, attempt_key)
                 )
-                params.network = (
-                    network if existing_job is None else existing_job.value.params.get("network", UNSET)
-                )
-                params.slot = slot if existing_job is None else existing_job.value.params.get("slot", UNSET)
+                if existing_job is None:
+                    params.network, params.slot = network, slot
+                else:
+                    params.network = existing_job.value.params.get("network", UNSET)
+                    params.slot = existing_job.value.params.get("slot", UNSET)
             job = await self._jobs.start(api_key, kind, params, event=event.id, dedup_key=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # a failed job is an earlier attempt, so the loop tries the next key
@@ -429,10 +429,8 @@ def _may_rebook(
         return True
     if by_staff or series.changeable_until is None:
         return by_staff
-    return (
-        event.spec.schedule_time_ms(now_ms)
-        < event.spec.planned_start_ms() - series.changeable_until * 3_600_000
-    )
+    deadline_ms = event.spec.planned_start_ms() - series.changeable_until * 3_600_000  # it is in hours
+    return event.spec.schedule_time_ms(now_ms) < deadline_ms
 
 
 def _has_moved_since(event: Event, since_ms: int) -> bool:

@@ -83,17 +83,16 @@ class RebookingOperations:
         registration = access.registration
         event = access.cached_event.event
         by_staff = access.link is None
+        alternatives = await self._rebookings.alternatives(registration, event, by_staff=by_staff) or []
         items = [
             OtherDateOut(view.event.id, view.event.spec.starts_local, occupancy_of(view).free)
-            for view in await self._rebookings.alternatives(registration, event, by_staff=by_staff) or ()
+            for view in alternatives
             if _caller_sees(request, view.event.id)
         ]
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
-        instead = (
-            await self._build_response(access, replacement)
-            if replacement is not None and _caller_sees(request, replacement.event)
-            else None
-        )
+        instead = None
+        if replacement is not None and _caller_sees(request, replacement.event):
+            instead = await self._build_response(access, replacement)
         return OtherDatesOut(items, instead)
 
     @Operation(

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from enum import StrEnum
 from importlib.resources import files
 from typing import Final, NamedTuple
@@ -150,25 +150,23 @@ def detect_columns(
         cells = {row[index].strip() for row in rows if index < len(row)} - {""}
         column = read_heading(text, default_currency)
         columns.append(StatementColumn(_field_for_cells(column.field, text, cells), column.currency))
-    account_indexes = [
-        index for index, column in enumerate(columns) if column.field is StatementField.ACCOUNT
-    ]
-    payer_accounts = [
-        index for index in account_indexes if index >= len(heading) or _normalize(heading[index]) != _IBAN
-    ]
-    if payer_accounts:  # any other account column is the organizer's
-        for index in set(account_indexes) - set(payer_accounts):
-            columns[index] = StatementColumn(None)
-    payer_indexes = [index for index, column in enumerate(columns) if column.field is StatementField.PAYER]
-    specific_payers = [
-        index
-        for index in payer_indexes
-        if index >= len(heading) or _normalize(heading[index]) not in _GENERIC_NAME_HEADINGS
-    ]
-    if specific_payers:
-        for index in set(payer_indexes) - set(specific_payers):
-            columns[index] = StatementColumn(None)
+    # Beside a specific heading for the payer's account, a bare `IBAN` is the organizer's account.
+    _ignore_generic_columns(columns, heading, StatementField.ACCOUNT, {_IBAN})
+    _ignore_generic_columns(columns, heading, StatementField.PAYER, _GENERIC_NAME_HEADINGS)
     return columns
+
+
+def _ignore_generic_columns(
+    columns: list[StatementColumn], heading: Sequence[str], field: StatementField, generic_headings: Set[str]
+) -> None:
+    """Clear the field's columns that have a generic heading, if another of its columns is more specific."""
+    indexes = [index for index, column in enumerate(columns) if column.field is field]
+    generic_indexes = [
+        index for index in indexes if index < len(heading) and _normalize(heading[index]) in generic_headings
+    ]
+    if len(generic_indexes) < len(indexes):
+        for index in generic_indexes:
+            columns[index] = StatementColumn(None)
 
 
 def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]) -> StatementField | None:
@@ -213,25 +211,29 @@ def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | 
     `default_currency` resolves ambiguous currency symbols.
     """
     number = parse_number(cell)
+    if number is None:
+        return None
     currency = ""
     # Every word beside the digits must be a currency or a direction, as in "12.50 EUR DR".
-    for word in number.words if number else ():
+    for word in number.words:
         sign = parse_direction(word)
-        currency = currency or currency_of(word, default_currency)
-        if sign is None and not currency_of(word, default_currency):
+        word_currency = currency_of(word, default_currency)
+        if sign is None and not word_currency:
             return None
-        # `readings` has a value per possible decimal separator: "1,234" is 1.234 or 1234.
-        if number is not None and sign == -1:
-            number = ParsedNumber(
-                {separator: -abs(value) for separator, value in number.readings.items()}, number.words
-            )
-    return None if number is None else (number, currency)
+        currency = currency or word_currency
+        if sign == -1:
+            # `readings` has a value per possible decimal separator: "1,234" is 1.234 or 1234.
+            negative_readings = {separator: -abs(value) for separator, value in number.readings.items()}
+            number = ParsedNumber(negative_readings, number.words)
+    return number, currency
 
 
 def parse_direction(text: str) -> int | None:
     """Return 1 for a credit marker, -1 for a debit marker, and None for any other text."""
     word = fold_name(text) or text.strip()
-    return 1 if word in _CREDIT_WORDS else -1 if word in _DEBIT_WORDS else None
+    if word in _CREDIT_WORDS:
+        return 1
+    return -1 if word in _DEBIT_WORDS else None
 
 
 def has_not_arrived(text: str) -> bool:
@@ -257,10 +259,9 @@ def guess_columns(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
     if len(amounts) == 2 and all(
         _is_debit_credit_pair(*(cell_at(row, index) for index in amounts)) for row in rows
     ):
-        columns[amounts[0]], columns[amounts[1]] = (
-            StatementColumn(StatementField.DEBIT),
-            StatementColumn(StatementField.CREDIT),
-        )
+        debit_index, credit_index = amounts
+        columns[debit_index] = StatementColumn(StatementField.DEBIT)
+        columns[credit_index] = StatementColumn(StatementField.CREDIT)
     elif len(amounts) > 1 or not _is_direction_clear(rows, amounts, columns):
         for index in amounts:  # ambiguous: an amount column may be the balance
             columns[index] = StatementColumn(None)

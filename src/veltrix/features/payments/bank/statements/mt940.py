@@ -19,7 +19,8 @@ from veltrix.features.payments.bank.statements.transactions import (
 
 _TAG: Final = re.compile(r"^:(\d\d[A-Z]?|NS):", re.MULTILINE)
 _STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
-_BALANCE: Final = re.compile(r"[CD]?\d{6}([A-Z]{3})")
+_BALANCE: Final = re.compile(r"[CD]?\d{6}(?P<currency>[A-Z]{3})")
+_FLOOR_LIMIT: Final = re.compile(r"(?P<currency>[A-Z]{3})")
 _TRANSACTION_LINE: Final = re.compile(
     r"(\d{6})\s*(\d{4})?\s*(RC|RD|EC|ED|C|D)([A-Z])?\s*(\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?([^\n]*)(.*)",
     re.DOTALL,
@@ -35,7 +36,8 @@ _SLASH_LABELS: Final = re.compile(
 )
 # The numbers of the :86: subfields with the payer's message, account and name.
 _MESSAGE_SUBFIELDS: Final = (*range(20, 30), *range(60, 64))
-_ACCOUNT, _NAME = 31, (32, 33)
+_ACCOUNT_SUBFIELD: Final = 31
+_NAME_SUBFIELDS: Final = (32, 33)
 _IGNORED_MARKS: Final = {
     "D": IgnoreReason.OUTGOING,
     "RC": IgnoreReason.OUTGOING,
@@ -64,28 +66,24 @@ def read_mt940(text: str) -> list[StatementRow]:
         if tag == "25":
             own_accounts |= accounts_in_title(value)
         elif tag.startswith("60") or tag == "34F":
-            match = _BALANCE.match(value) or re.match("()([A-Z]{3})", value)
-            # In both patterns, the last group is the currency.
-            currency = match[match.lastindex or 1] if match else currency
+            if match := _BALANCE.match(value) or _FLOOR_LIMIT.match(value):
+                currency = match["currency"]
         elif tag == "61":
-            transactions.append(_transaction(line, value, currency))
-            last_transaction = transactions[-1][0]
+            last_transaction, ignore_reason = _transaction(line, value, currency)
+            transactions.append((last_transaction, ignore_reason))
         elif tag == "86" and last_transaction is not None and not last_transaction.other_text:
             _add_details(last_transaction, value)
             last_transaction.is_own_account = matches_own_account(last_transaction.account, own_accounts)
         elif tag.startswith("62"):
             last_transaction = None  # what follows is about the whole statement
-    return [
-        transaction
-        if reason is None
-        else IgnoredRow(
-            transaction.row,
-            reason,
-            transaction.text,
-            transaction.day if reason is IgnoreReason.OUTGOING else "",
-        )
-        for transaction, reason in transactions
-    ]
+    return [_statement_row(transaction, ignore_reason) for transaction, ignore_reason in transactions]
+
+
+def _statement_row(transaction: BankTransaction, ignore_reason: IgnoreReason | None) -> StatementRow:
+    if ignore_reason is None:
+        return transaction
+    day = transaction.day if ignore_reason is IgnoreReason.OUTGOING else ""
+    return IgnoredRow(transaction.row, ignore_reason, transaction.text, day)
 
 
 def _tags(text: str) -> Iterator[tuple[int, str, str]]:
@@ -143,15 +141,13 @@ def _add_details(transaction: BankTransaction, value: str) -> None:
         parts = [(int(code), text) for code, text in zip(fields[1::2], fields[2::2], strict=True)]
         text = "".join(text for code, text in parts if code in _MESSAGE_SUBFIELDS)
         transaction.text = _split_by_labels(_SEPA_LABELS, text).get("SVWZ", text).strip()
-        transaction.payer = "".join(text for code, text in parts if code in _NAME).strip()
-        transaction.account = "".join(text for code, text in parts if code == _ACCOUNT).strip()
+        transaction.payer = "".join(text for code, text in parts if code in _NAME_SUBFIELDS).strip()
+        transaction.account = "".join(text for code, text in parts if code == _ACCOUNT_SUBFIELD).strip()
         return
     labelled = _split_by_labels(_SLASH_LABELS, joined)
     transaction.text = (labelled.get("REMI") or value.replace("\n", " ")).strip()
-    transaction.payer, transaction.account = (
-        labelled.get("NAME", "").strip(),
-        labelled.get("IBAN", "").strip(),
-    )
+    transaction.payer = labelled.get("NAME", "").strip()
+    transaction.account = labelled.get("IBAN", "").strip()
 
 
 def _split_by_labels(labels: re.Pattern[str], text: str) -> dict[str, str]:

@@ -43,7 +43,8 @@ def matches_own_account(account: str, own: Container[str]) -> bool:
 def accounts_in_title(text: str) -> set[str]:
     """Return the possible accounts in a title such as `Club AT61 1904 … EUR` or `37040044/532013000`."""
     if match := _BANK_AND_NUMBER.fullmatch(text.strip()):
-        return {match[1] + match[2].zfill(_ACCOUNT_DIGITS[len(match[1])])}
+        bank_code, number = match.groups()
+        return {bank_code + number.zfill(_ACCOUNT_DIGITS[len(bank_code)])}
     # Without spaces, an IBAN runs into the text after it, so every possible length is a candidate.
     return {
         start[:length]
@@ -84,9 +85,10 @@ def _own_accounts_in_column(
     names_by_account = defaultdict[str, set[str]](set)
     for row in rows:
         if account := normalize_account(cell_at(row, index)):
-            names_by_account[account].update(
-                name_key(name) for position in payer_columns[:1] if (name := cell_at(row, position))
-            )
+            names = names_by_account[account]  # an account is counted even if it has no name
+            payer_name = cell_at(row, payer_columns[0]) if payer_columns else ""
+            if payer_name:
+                names.add(name_key(payer_name))
     is_first_known_column = not any(column.field for column in columns[:index])
     if payer_columns:
         # A leading account column is the organizer's, unless its accounts vary and the payer's name is in the

@@ -202,9 +202,11 @@ def _files(raw: bytes) -> Iterator[bytes]:
                 raise UnreadableFile(ReaderFault("", "no_bank_file"))
             if len(members) > limits.BANK_FILES_MAX:
                 raise UnreadableFile(ReaderFault("", "many_statements", {"most": limits.BANK_FILES_MAX}))
-            if sum(member.file_size for member in members) > limits.SPREADSHEET_READ_FILE_MAX_BYTES or (
-                sum(_estimate_rows(archive.read(member)) for member in members) > limits.BANK_ARCHIVE_ROWS_MAX
-            ):
+            unpacked_bytes = sum(member.file_size for member in members)
+            if unpacked_bytes > limits.SPREADSHEET_READ_FILE_MAX_BYTES:
+                raise UnreadableFile(ReaderFault("", "long_statements"))
+            estimated_rows = sum(_estimate_rows(archive.read(member)) for member in members)
+            if estimated_rows > limits.BANK_ARCHIVE_ROWS_MAX:
                 raise UnreadableFile(ReaderFault("", "long_statements"))
             for member in members:
                 yield archive.read(member)
@@ -217,7 +219,9 @@ def _estimate_rows(raw: bytes) -> int:
 
     In CAMT each has an opening and a closing `Ntry` tag, in MT940 a `:61:` field, and in a table a line.
     """
-    return raw.count(b"Ntry>") // 2 if _XML_START.match(raw) else raw.count(b"\n:61:") or raw.count(b"\n")
+    if _XML_START.match(raw):
+        return raw.count(b"Ntry>") // 2
+    return raw.count(b"\n:61:") or raw.count(b"\n")
 
 
 def _is_visible_file(name: str) -> bool:

@@ -77,7 +77,8 @@ def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]
         # No heading was recognized. Skip the first non-empty row if it looks like a heading.
         start = next((index for index, row in enumerate(rows, 1) if row and _may_be_heading(row)), 0)
         # `start` is the index after that row. A row with content above it is not a heading.
-        start = start if not any(rows[: max(start - 1, 0)]) else 0
+        if any(rows[: max(start - 1, 0)]):
+            start = 0
         table = StatementTable(rows, start, bank_columns.guess_columns([row for row in rows[start:] if row]))
     if chosen:
         fields = {column_index(letters): StatementField(field) for letters, field in chosen.items()}
@@ -126,12 +127,9 @@ class _RowParser:
         }
         # A table needs a column for incoming amounts and, unless it is empty, an amount in some row.
         self._amount_columns = amount_columns = _incoming_amount_columns(indexes, rows)
-        if not amount_columns or (
-            rows
-            and not any(
-                _first_nonblank(row, [*amount_columns, *indexes[StatementField.DEBIT]]) for row in rows
-            )
-        ):
+        money_columns = [*amount_columns, *indexes[StatementField.DEBIT]]
+        has_amount = any(_first_nonblank(row, money_columns) for row in rows)
+        if not amount_columns or (rows and not has_amount):
             raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
         self._likely_currency = currency
         self._heading_currency = next(
@@ -234,11 +232,8 @@ def _incoming_amount_columns(indexes: Mapping[StatementField, list[int]], rows: 
     An empty credit column loses against an amount column, unless a debit column confirms the layout.
     """
     credit = indexes[StatementField.CREDIT]
-    if credit and (
-        not indexes[StatementField.AMOUNT]
-        or indexes[StatementField.DEBIT]
-        or any(_first_nonblank(row, credit) for row in rows)
-    ):
+    is_credit_layout = not indexes[StatementField.AMOUNT] or bool(indexes[StatementField.DEBIT])
+    if credit and (is_credit_layout or any(_first_nonblank(row, credit) for row in rows)):
         return credit
     filled = [index for index in indexes[StatementField.AMOUNT] if any(_cell(row, index) for row in rows)]
     return (filled or indexes[StatementField.AMOUNT])[:1]
@@ -250,12 +245,10 @@ def _decimal_separator(rows: Iterable[Row], amount_columns: list[int], currency:
     text_cells = [cell for cell in cells if not isinstance(cell, NumberCell)]
     separator = detect_decimal_separator(text_cells, MINOR_DIGITS.get(currency, 2))
     if separator is None:
-        ambiguous = next(
-            (cell for cell in text_cells if (number := parse_number(cell)) and not number.is_unambiguous),
-            None,
-        )
-        if ambiguous is not None:
-            raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": ambiguous}))
+        for cell in text_cells:
+            number = parse_number(cell)
+            if number and not number.is_unambiguous:
+                raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": cell}))
     return separator or "."
 
 

@@ -158,23 +158,21 @@ class ProviderStatements:
         """
         current_account = await self._accounts.current_account(organizer)
         now_ms = self._clock.now_ms()
-        live_ids = (
-            sorted(account.id for account in current_account.by_id.values() if not account.test)
-            if current_account
-            else []
-        )
+        live_ids = []
+        if current_account:
+            live_ids = sorted(account.id for account in current_account.by_id.values() if not account.test)
         for account_id in live_ids:
             record = await self._load_or_create_progress(organizer, account_id)
             with nullcontext() if required else suppress(PortError):
                 while record.value.previous.at_ms < until_ms and record.value.refused_ms < now_ms:
-                    record = await self._step(record) or await self._load_or_create_progress(
-                        organizer, account_id
-                    )
-        return {
-            record.id: is_read
-            async for record in self._progress.scan(organizer)
-            if (is_read := record.value.previous.at_ms >= until_ms) or record.id in live_ids
-        }
+                    saved = await self._step(record)
+                    record = saved or await self._load_or_create_progress(organizer, account_id)
+        is_read_by_account = {}
+        async for record in self._progress.scan(organizer):
+            is_read = record.value.previous.at_ms >= until_ms
+            if is_read or record.id in live_ids:
+                is_read_by_account[record.id] = is_read
+        return is_read_by_account
 
     async def _load_or_create_progress(self, organizer: str, account_id: str) -> Record[_Progress]:
         now_ms = self._clock.now_ms()
@@ -220,12 +218,11 @@ class ProviderStatements:
         except Rejected:  # the accounting export reports the missing statement
             progress.after, progress.refused_ms = "", now_ms
         if not progress.after:
-            await self._accounts.check_permissions(
-                organizer, "" if progress.refused_ms == now_ms else record.id
-            )
-        return await self._progress.change(
-            record, progress, due_ms=now_ms + (0 if progress.after else limits.DAY_MS)
-        )
+            was_refused = progress.refused_ms == now_ms
+            await self._accounts.check_permissions(organizer, "" if was_refused else record.id)
+        has_more_pages = bool(progress.after)
+        due_ms = now_ms if has_more_pages else now_ms + limits.DAY_MS
+        return await self._progress.change(record, progress, due_ms=due_ms)
 
     async def _read_page(self, organizer: str, account_id: str, progress: _Progress) -> None:
         """Store the next page of transactions, and update `progress`.
@@ -243,10 +240,8 @@ class ProviderStatements:
         provider = self._accounts.providers[stored_account.provider].intercepted(throttled)
         credentials = stored_account.credentials
         if not progress.after:
-            progress.current, progress.listed = (
-                _Reading(self._clock.now_ms(), await provider.balances(credentials)),
-                {},
-            )
+            progress.current = _Reading(self._clock.now_ms(), await provider.balances(credentials))
+            progress.listed = {}
         page = await provider.transactions(credentials, progress.since_ms, progress.after)
         if not progress.after:
             # Unchanged balances show that they match the newest transaction on this first page.
@@ -257,11 +252,8 @@ class ProviderStatements:
         rows = []
         for movement in takewhile(lambda item: item.id != progress.previous.newest, page.items):
             payment = await self._payments.get(organizer, movement.payment) if movement.payment else None
-            rows.append(
-                await self._row(
-                    account_id, movement, payment.document.event if payment else "", progress.zone
-                )
-            )
+            event_id = payment.document.event if payment else ""
+            rows.append(await self._row(account_id, movement, event_id, progress.zone))
             progress.listed[movement.currency] = (
                 progress.listed.get(movement.currency, 0) + movement.net_minor
             )

@@ -151,7 +151,8 @@ class AccountChecks:
         problems=("no_payment_account", "not_found"),
     )
     async def advance(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
-        (account, check), now_ms = await self._load(organizer), self._ports.clock.now_ms()
+        account, check = await self._load(organizer)
+        now_ms = self._ports.clock.now_ms()
         await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).advance()
         await self._save_results(organizer, check)
         return await self.read(request, organizer)
@@ -197,17 +198,22 @@ class AccountChecks:
             for ticket_type in view.event.spec.ticket_types
             if ticket_type.may_cost
         ]
-        return max(prices)[1] if prices else "EUR"
+        _, currency = max(prices, default=(0, "EUR"))
+        return currency
 
 
 def _step_out(step: Step, provider: str, traits: ProviderTraits, language: str) -> CheckStepOut:
     """Translate a step. Its name is either a kind ("balance") or names a payment method ("method/card")."""
-    translations, (kind, _, method) = texts(language, "console"), step.name.partition("/")
+    translations = texts(language, "console")
+    kind, _, method = step.name.partition("/")
     title = (
         translations["payment_account"]["method_names"].get(method, method)
         or translations["account_check"]["steps"][kind]
     )
-    advice = step.reason and translations["account_check"]["advice"][step.reason].format(
-        provider=provider.capitalize(), permissions=traits.permission_names.get(kind)
-    )
+    advice = ""
+    if step.reason:
+        template = translations["account_check"]["advice"][step.reason]
+        advice = template.format(
+            provider=provider.capitalize(), permissions=traits.permission_names.get(kind)
+        )
     return CheckStepOut(step.name, title, step.state, step.reason, advice, step.detail, step.url)
