@@ -158,14 +158,12 @@ def service_time(spec: EventSpec, registration: Registration, *, from_joining: b
     """
     if not pass_terms_of(spec, registration):
         # With prorated prices, the buyer pays only for the days that remained.
-        ordered_ms, tickets = bought_ms(registration), registration.tickets(with_ended=True)
-        joined_ms = min(
-            (
-                ticket.late_join.at_ms if from_joining and ticket.late_join else ordered_ms
-                for ticket in tickets
-            ),
-            default=ordered_ms,
-        )
+        ordered_ms = bought_ms(registration)
+        join_times_ms = [
+            ticket.late_join.at_ms if from_joining and ticket.late_join else ordered_ms
+            for ticket in registration.tickets(with_ended=True)
+        ]
+        joined_ms = min(join_times_ms, default=ordered_ms)
         remaining_days = spec.coming_days(joined_ms) if spec.prorated else ()
         return (remaining_days[0] if remaining_days else spec).starts_local, spec.ends_local
     first_and_last_ms = (_pass_purchase_ms(registration), valid_until_ms(spec, registration) - 1)
@@ -207,7 +205,8 @@ def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tup
             unused_visits = max(0, all_visits - used_visits)
             fee_minor -= part_minor(ticket.price_minor, unused_visits, max(1, all_visits), ticket.currency)
         fee_minor = min(available_minor, fee_minor)
-        tickets[index], available_minor = replace(ticket, kept_minor=fee_minor), available_minor - fee_minor
+        tickets[index] = replace(ticket, kept_minor=fee_minor)
+        available_minor -= fee_minor
     return tuple(tickets)
 
 
@@ -231,15 +230,10 @@ def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
 
     The answer of `is_late_cancellation` changes only at a deadline, so the moment before each one is tested.
     """
-    purchase_terms = (
-        ()
-        if registration.payment is UNSET or registration.payment.promised is UNSET
-        else registration.payment.promised
-    )
-    deadlines = {
-        spec.planned_start_ms(),
-        *(step.until_ms for step in (*current_refund_terms(spec), *purchase_terms)),
-    }
+    steps = list(current_refund_terms(spec))
+    if registration.payment is not UNSET:
+        steps += registration.payment.promised or ()
+    deadlines = {spec.planned_start_ms(), *(step.until_ms for step in steps)}
     if spec.full_refund is not None:
         deadlines.add(spec.full_refund.until_ms)
     return max(

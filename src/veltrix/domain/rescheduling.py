@@ -66,7 +66,9 @@ def shift_to(spec: EventSpec, starts_local: str, ends_local: str) -> timedelta:
 
 def total_shift_minutes(event: Event, spec: EventSpec) -> int:
     """Return `Moves.shift_minutes` after a rescheduling to `spec`."""
-    old, new = with_held_days(event.spec, {day.key for day in spec.held_days()}).remainder(), spec.remainder()
+    held_keys = {day.key for day in spec.held_days()}
+    old = with_held_days(event.spec, held_keys).remainder()
+    new = spec.remainder()
     zone_shift_ms = instant_ms(old.starts_local, new.time_zone) - old.planned_start_ms()
     shift = shift_to(old, new.starts_local, new.ends_local) + timedelta(milliseconds=zone_shift_ms)
     return event.moves.shift_minutes + shift // timedelta(minutes=1)
@@ -93,7 +95,8 @@ def rescheduled(
     None for a copy of an event, where no deadline has passed or been announced. Raises `ValueError` or
     `OverflowError` if a resulting time cannot be expressed.
     """
-    shift, zone = shift_to(spec.remainder(), starts_local, ends_local), zone or spec.time_zone
+    shift = shift_to(spec.remainder(), starts_local, ends_local)
+    zone = zone or spec.time_zone
     after = replace(spec, starts_local=starts_local, ends_local=ends_local, time_zone=zone, postponed_ms=None)
     after = after.with_days(_shifted_days(spec, shift, zone))
     after = replace(
@@ -107,12 +110,12 @@ def rescheduled(
 def _shifted_days(spec: EventSpec, shift: timedelta, zone: str) -> list[Day]:
     """Shift all days except those that took place and those that were cancelled before a pause."""
     paused_at = spec.remainder().starts_local if spec.held_days() else ""
-    days = [
-        day
-        if day.took_place or day.starts_local < paused_at
-        else Day(day.key, *shifted_times(day, shift, zone), day.cancelled, refund=day.refund)
-        for day in spec.days
-    ]
+    days = []
+    for day in spec.days:
+        if day.took_place or day.starts_local < paused_at:
+            days.append(day)
+        else:
+            days.append(Day(day.key, *shifted_times(day, shift, zone), day.cancelled, refund=day.refund))
     return sorted(days, key=lambda day: day.starts_local) if paused_at else days
 
 
@@ -140,7 +143,7 @@ def _shifted_item(
     shifted = replace(item, time=f"{starts:%H:%M}")
     period = item_period(after, item)
     # By default, a time at night falls on the calendar date after the item's day.
-    default_day_offset = is_night(shifted.time, period.starts_local)
+    default_day_offset = 1 if is_night(shifted.time, period.starts_local) else 0
     day_offset = (starts.date() - item_date(after, item)).days
     # A period without a key is the whole event. Its items can move to another day number.
     if not period.key and day_offset != default_day_offset:
@@ -229,11 +232,9 @@ class _WindowShift:
             self._announced_openings_ms and closes_ms <= self._first_sale_ms(window)
         ):
             closes_ms = min(window.closes_ms, self._spec.remainder().planned_start_ms())
-        return (
-            window
-            if self._announced_openings_ms and closes_ms <= (opens_ms or 0)
-            else Window(opens_ms, closes_ms)
-        )
+        if self._announced_openings_ms and closes_ms <= (opens_ms or 0):
+            return window
+        return Window(opens_ms, closes_ms)
 
     def _first_sale_ms(self, window: Window) -> int:
         return max(window.opens_ms or 0, min((sale.opens_ms or 0 for sale in self._spec.windows), default=0))

@@ -87,18 +87,14 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
         return None
     # Each element holds the type keys of a ticket and its add-ons, such as {"standard", "dinner"}.
     types_per_ticket = list(code_uses(event.event.spec, choices_of(body)).values())
-    # The empty key means that the whole event is locked.
-    locked_tickets = (
-        types_per_ticket
-        if "" in locked_types
-        else [type_keys & locked_types for type_keys in types_per_ticket if type_keys & locked_types]
-    )
+    if "" in locked_types:  # the empty key means that the whole event is locked
+        locked_tickets = types_per_ticket
+    else:
+        locked_tickets = [keys & locked_types for keys in types_per_ticket if keys & locked_types]
     if body.access_code is None:
-        return (
-            refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
-            if locked_tickets
-            else None
-        )
+        if locked_tickets:
+            return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
+        return None
     code = find_code(event.event.spec, body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
@@ -219,9 +215,8 @@ def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> 
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
     has_ended = context.has(Fix.UNIFORM_SALE_CHECKS) and context.event.spec.has_ended(context.now_ms)
-    if (has_ended and context.enforces(Policy.PAST_PERIOD)) or not is_on_sale(
-        context, ticket_type, context.channel
-    ):
+    is_too_late = has_ended and context.enforces(Policy.PAST_PERIOD)
+    if is_too_late or not is_on_sale(context, ticket_type, context.channel):
         return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {key!r} is not on sale now")
     needs_code = key in context.event_state.locked and context.enforces(Policy.ACCESS_CODE)
     if needs_code and (code is None or not code.unlocks((key,))):

@@ -55,7 +55,10 @@ def open_invoices(registration: Registration, order: str) -> list[Invoice]:
     """Return the order's invoices that are neither cancelled nor replaced, the oldest first."""
     invoices: list[Invoice] = []
     for document in invoices_of(registration, order):
-        invoices = [invoice for invoice in invoices if document.separate and invoice.name != document.about]
+        if document.separate:  # it replaces only the invoice that it names
+            invoices = [invoice for invoice in invoices if invoice.name != document.about]
+        else:
+            invoices = []
         if not document.cancels:
             invoices.append(document)
     return invoices
@@ -98,8 +101,10 @@ def charged_to(
     charges = [charge for charge in account.charges if charge.order == order]
     if order == account.order and not is_event_cancelled:
         charges += _free_charges(order, registration)
-    donations = {item.number for item in registration.donations(with_ended=True) if account.keeps_donations}
-    slot_keys = {ticket.number: ticket.slot for ticket in registration.items if names_slots}
+    donations: set[int] = set()
+    if account.keeps_donations:
+        donations = {item.number for item in registration.donations(with_ended=True)}
+    slot_keys = {ticket.number: ticket.slot for ticket in registration.items} if names_slots else {}
     downgraded_numbers = {
         ticket.number
         for ticket in registration.items
@@ -113,15 +118,12 @@ def charged_to(
     }
     # A charge's `pot` says whether it is a price, a fee, or money that the organizer may still refund.
     for charge in sorted(charges, key=lambda charge: charge.ticket_number):
-        for line in _lines_of(
-            event, charge, find_slot(event.spec, slot_keys.get(charge.ticket_number)), language
-        ):
+        slot = find_slot(event.spec, slot_keys.get(charge.ticket_number))
+        for line in _lines_of(event, charge, slot, language):
             if charge.pot is Pot.PRICE and (not is_event_cancelled or charge.ticket_number in donations):
-                price_line = (
-                    replace(line, ticket_type=invoiced_types[charge.ticket_number])
-                    if charge.ticket_number in invoiced_types
-                    else line
-                )
+                price_line = line
+                if charge.ticket_number in invoiced_types:
+                    price_line = replace(line, ticket_type=invoiced_types[charge.ticket_number])
                 numbers_by_line.setdefault(price_line, []).append(charge.ticket_number)
             else:
                 is_downgrade = charge.pot is Pot.FEE and charge.ticket_number in downgraded_numbers

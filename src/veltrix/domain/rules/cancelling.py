@@ -81,32 +81,46 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     # Reallocate the payments: money freed by the cancellation may pay for held add-ons.
     settle(context.event, after)
     grant_paid_addons(context, after)
-    # The fact records one reason for the cancellation. If several apply, the last one below wins.
-    reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
-    place_numbers = {
-        item.number for item in verdict.items if not item.donation and context.has(Fix.ONE_NOTICE)
-    }
-    reason = called_off_reason(context.event.spec, registration, place_numbers or verdict.numbers) or reason
+    reason = _reason(context, registration, body, verdict, ends_order=ends_order)
     if body.suspicious:  # one of many unpaid orders from the same network or mailbox
-        reason = SUSPICIOUS
         _mark_suspicious(after)
-    if registration.status is RegistrationStatus.APPLIED and ends_order:
-        reason = APPLICATION_WITHDRAWN
-    if registration.status is RegistrationStatus.ENTERED and ends_order:
-        reason = ENTRY_WITHDRAWN
-        if context.event.draw is None:  # the draw's entry list is not frozen yet
-            after.entry = after.entry and replace(after.entry, listed=False)
+    withdraws_from_draw = registration.status is RegistrationStatus.ENTERED and ends_order
+    if withdraws_from_draw and context.event.draw is None:  # the draw's entry list is not frozen yet
+        after.entry = after.entry and replace(after.entry, listed=False)
     kind = FactKind.REGISTRATION_CANCELLED if ends_order else FactKind.REGISTRATION_TICKET_CANCELLED
     fact = context.fact(
         kind, after, ticket_number=None if ends_order else verdict.items[0].number, reason=reason
     )
     result = accepted(fact, *confirm_if_paid(context, after, reason))
-    if (body.ticket_number is None or body.together) and not ends_order and context.has(Fix.UNIFORM_RETURNS):
+    # The fact names one ticket. If the order survives, each further cancelled ticket is announced too.
+    may_cancel_several = body.ticket_number is None or body.together
+    if may_cancel_several and not ends_order and context.has(Fix.UNIFORM_RETURNS):
         other_numbers = [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
         if other_numbers and context.has(Fix.ONE_NOTICE):
             fact.together = (verdict.items[0].number, *other_numbers)
         result.then = partial(announce_further_items, context, fact, other_numbers)
     return result
+
+
+def _reason(
+    context: Context, registration: Registration, body: Cancel, verdict: ReturnVerdict, *, ends_order: bool
+) -> str | None:
+    """Return the reason that the fact records. If several apply, the first one below wins."""
+    if registration.status is RegistrationStatus.ENTERED and ends_order:
+        return ENTRY_WITHDRAWN
+    if registration.status is RegistrationStatus.APPLIED and ends_order:
+        return APPLICATION_WITHDRAWN
+    if body.suspicious:
+        return SUSPICIOUS
+    place_numbers: set[int] = set()
+    if context.has(Fix.ONE_NOTICE):
+        place_numbers = {item.number for item in verdict.items if not item.donation}
+    called_off = called_off_reason(context.event.spec, registration, place_numbers or verdict.numbers)
+    if called_off:
+        return called_off
+    if body.moved:
+        return DATE_CHANGED
+    return INVITATION_DECLINED if body.declines else None
 
 
 def _mark_suspicious(after: Registration) -> None:
@@ -123,7 +137,8 @@ def _verdict(context: Context, registration: Registration, body: Cancel) -> Retu
     """
     is_attendee = context.envelope.ticket_number is not None
     tickets = []
-    for number in () if body.ticket_number is None else (body.ticket_number, *(body.together or ())):
+    requested_numbers = () if body.ticket_number is None else (body.ticket_number, *(body.together or ()))
+    for number in requested_numbers:
         ticket = active_ticket(registration, number)
         if ticket is None or not link_covers(context, ticket):
             return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {number}")
@@ -136,8 +151,11 @@ def _verdict(context: Context, registration: Registration, body: Cancel) -> Retu
         by = ReturnedBy.ATTENDEE if is_attendee else ReturnedBy.CONTACT
     else:
         by = ReturnedBy.BOX_OFFICE if body.returned else ReturnedBy.ORGANIZER
-    first, rules = next(iter(tickets), None), context.state.rules_version
-    verdict = judge_return(context.event.spec, registration, first, context.now_ms, by, rules, tickets[1:])
+    first_ticket = tickets[0] if tickets else None
+    rules_version = context.state.rules_version
+    verdict = judge_return(
+        context.event.spec, registration, first_ticket, context.now_ms, by, rules_version, tickets[1:]
+    )
     return refused(*verdict.refusal) if verdict.refusal else verdict
 
 

@@ -118,9 +118,9 @@ def move(context: Context, body: Move) -> StepResult:
         )
         origin = after.origin
         added_unpaid = context.count_tickets(unpaid_items(after)) - unpaid_before
-        if refusal := mailbox_refusal(context, origin.mailbox, added_unpaid) or network_refusal(
-            context, origin, added_unpaid
-        ):
+        refusal = mailbox_refusal(context, origin.mailbox, added_unpaid)
+        refusal = refusal or network_refusal(context, origin, added_unpaid)
+        if refusal:
             return refusal
     grant_paid_addons(context, after)
     return _accept_move(context, registration, after, body)
@@ -146,7 +146,8 @@ def _moved_items(context: Context, order: Registration, body: Move) -> dict[int,
 
     Further members of group tickets come last.
     """
-    retyped, numbers = [body.ticket_number], list(body.together or ())
+    retyped = [body.ticket_number]
+    numbers = list(body.together or ())
     named = active_ticket(order, body.ticket_number)
     if named and body.whole_type and not context.by_registrant:
         retyped += [item.number for item in order.priced_units() if item.ticket_type == named.ticket_type]
@@ -288,8 +289,11 @@ def _apply_move(
     needed_seats: Counter[str],
 ) -> Ticket | StepResult:
     """Return the ticket with its new type or slot and its new price, or a refusal."""
-    event, spec, (type_key, slot) = context.event_state, context.event.spec, split_ticket_kind_key(kind)
-    old_type, new_type = spec.ticket_type(ticket.ticket_type), spec.ticket_type(type_key)
+    event = context.event_state
+    spec = context.event.spec
+    type_key, slot = split_ticket_kind_key(kind)
+    old_type = spec.ticket_type(ticket.ticket_type)
+    new_type = spec.ticket_type(type_key)
     assert old_type is not None, "a published event keeps its categories"
     assert new_type is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
@@ -324,9 +328,8 @@ def _apply_move(
     # Count one seat in each pool that the new kind uses and the old kind does not.
     needed_seats.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
     if not can_extend(event, registration, tuple(sorted(needed_seats.items()))):
-        return refused(
-            Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or type_key!r}"
-        )
+        target = f"slot {slot!r}" if slot else f"category {type_key!r}"
+        return refused(Refusal.FULL, f"there is no room in {target}")
     if ticket.addon is UNSET or ticket.held_until_ms is not None:
         return moved
     return seated_addon(event, registration, moved, extra_minor, context.now_ms)
@@ -424,10 +427,10 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     An attendee who changes their address gets a new link and code, because a stranger may have the old ones.
     Organizers can change metadata in any status.
     """
-    find = (
-        find_any_registration if body.difference and not context.by_registrant else find_active_registration
-    )
-    registration = find(context, body.registration)
+    if body.difference and not context.by_registrant:
+        registration = find_any_registration(context, body.registration)
+    else:
+        registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
     if refusal := form_refusal(context, body.form_version):

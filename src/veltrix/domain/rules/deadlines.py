@@ -78,10 +78,10 @@ def limit_holds(event: EventState, after: Registration, tickets: list[Ticket], n
         if now_ms < until_ms < (after.hold_deadline_ms or 0):
             after.hold_deadline_ms = until_ms
     for ticket in after.items:
-        if (
-            ticket.held_until_ms
-            and now_ms < (until_ms := _usable_until_ms(event, after, [ticket])) < ticket.held_until_ms
-        ):
+        if not ticket.held_until_ms:
+            continue
+        until_ms = _usable_until_ms(event, after, [ticket])
+        if now_ms < until_ms < ticket.held_until_ms:
             after.set_tickets(tickets_with(after, addon_held_until(ticket, until_ms)))
 
 
@@ -107,12 +107,10 @@ def grant_grace(context: Context, after: Registration) -> bool:
     until_ms = grace_end_ms(spec, due_ms)
     # Newer rules end the grace period early if the tickets can no longer be used.
     if context.has(Fix.UNIFORM_SALE_CHECKS):
-        due_addons = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
-        due_tickets = (
-            (context.tickets_of(after) or after.donations())
-            if after.status is RegistrationStatus.HELD
-            else due_addons
-        )
+        if after.status is RegistrationStatus.HELD:
+            due_tickets = context.tickets_of(after) or after.donations()
+        else:
+            due_tickets = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
         until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))
     # Older rules give no grace period to an unfinished booking of several dates.
     is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)

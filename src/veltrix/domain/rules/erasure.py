@@ -60,14 +60,11 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     ticket_number = None if body.ticket_number is UNSET else body.ticket_number
     # `body.order` selects a former holder, and `body.ticket_number` a ticket. Otherwise the contact is meant.
     if body.order is not UNSET:
-        former_holders = registration.former_holders or ()
-        after.former_holders = (
-            tuple(
-                replace(former, payload=body.payload) if former.order == body.order else former
-                for former in former_holders
-            )
-            or UNSET
+        former_holders = tuple(
+            replace(former, payload=body.payload) if former.order == body.order else former
+            for former in registration.former_holders or ()
         )
+        after.former_holders = former_holders or UNSET
     elif ticket_number is None:
         after.payload = body.payload
     else:
@@ -88,8 +85,9 @@ def attribute_key(context: Context, body: AttributeKey) -> StepResult:
     """
     registration = context.event_state.registrations.get(body.registration)
     # `body.whole` means that the key protects only this person's data, so it may still be in use.
-    payloads = () if registration is None or body.whole else registration.payloads()
-    if registration is not None and any(payload.key_id == body.key_id for payload in payloads):
+    if registration is None or body.whole:
+        return accepted()
+    if any(payload.key_id == body.key_id for payload in registration.payloads()):
         detail = f"registration {registration.id} is sealed under this key"
         return refused(Refusal.VERSION_CONFLICT, detail)
     return accepted()

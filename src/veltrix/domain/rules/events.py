@@ -253,13 +253,13 @@ def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) 
     """Set what the draw publishes as proof. An existing draw (`before`) keeps its options."""
     if spec.draw is None or not context.has(Fix.DRAW_PROVES_WINNERS):
         return spec
-    draw = replace(
-        spec.draw,
-        proves_winners=before is None or before.proves_winners,
-        publishes_removals=before.publishes_removals
-        if before
-        else context.has(Fix.DRAW_PUBLISHES_REMOVALS) or UNSET,
-    )
+    if before is None:
+        publishes_removals = context.has(Fix.DRAW_PUBLISHES_REMOVALS) or UNSET
+        draw = replace(spec.draw, proves_winners=True, publishes_removals=publishes_removals)
+    else:
+        draw = replace(
+            spec.draw, proves_winners=before.proves_winners, publishes_removals=before.publishes_removals
+        )
     return replace(spec, draw=draw)
 
 
@@ -339,7 +339,9 @@ def change_faults(context: Context, spec: EventSpec, *, may_add_pools: bool) -> 
     faults = faults or check_taken_seats(event.spec, spec, context.event_state.taken_seats, taken_by_pool)
     if context.event_state.counters.has_entries or event.draw is not None:
         faults += check_entered_draw(event, spec, context.now_ms)
-    return faults + check_sold_days(event.spec, spec) if has_registrations(context) else faults
+    if has_registrations(context):
+        return faults + check_sold_days(event.spec, spec)
+    return faults
 
 
 def _max_pools_per_ticket_type(context: Context) -> int:
@@ -499,11 +501,10 @@ def with_changed_day(
     if day is None:
         return Fault("day", "no_choice")
     refund = DayRefund(now_ms, follows_slots)
-    changed_day = (
-        _moved_day(spec, day, body, now_ms)
-        if isinstance(body, MoveDay)
-        else _cancelled_day(day, body, refund)
-    )
+    if isinstance(body, MoveDay):
+        changed_day = _moved_day(spec, day, body, now_ms)
+    else:
+        changed_day = _cancelled_day(day, body, refund)
     if isinstance(changed_day, Fault):
         return changed_day
     if changed_day == day:
@@ -526,10 +527,10 @@ def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | F
         return fault
     if moved.planned_end_ms(zone) <= now_ms:
         return Fault("ends_local", "past")
+    starts_ms = moved.planned_start_ms(zone)
+    ends_ms = moved.planned_end_ms(zone)
     for other in spec.scheduled_days():
-        overlaps = other.planned_start_ms(zone) < moved.planned_end_ms(zone) and moved.planned_start_ms(
-            zone
-        ) < other.planned_end_ms(zone)
+        overlaps = other.planned_start_ms(zone) < ends_ms and starts_ms < other.planned_end_ms(zone)
         if overlaps and other is not day:
             return Fault("starts_local", "day_overlap", {"local_time": other.starts_local})
     return replace(moved, moved_from=day.starts_local)

@@ -205,7 +205,8 @@ def expire_hold(context: Context, body: ExpireHold) -> StepResult:
         # Nothing expired: an unmatched bank payment may belong to the registration, or it is nearly paid.
         reason = PAYMENT_QUESTION if payment.questions else NEARLY_PAID
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
-    if grant_grace(context, with_grace := next_version(context, registration)):
+    with_grace = next_version(context, registration)
+    if grant_grace(context, with_grace):
         return accepted(
             context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, with_grace, reason=TRANSFER_OVERDUE)
         )

@@ -89,15 +89,15 @@ def register(context: Context, body: Register) -> StepResult:
     """
     if body.invitation is UNSET or only_donates(context, body):
         return tag_with_device(body.device, _register(context, body, replaced=()))
-    applications = [
-        application
-        for application in map(
-            context.event_state.registrations.get, dict.fromkeys(body.invitation.applications)
-        )
-        if application
-        and application.status is RegistrationStatus.APPLIED
-        and application.person == body.person
-    ]
+    applications = []
+    for application_id in dict.fromkeys(body.invitation.applications):
+        application = context.event_state.registrations.get(application_id)
+        if (
+            application
+            and application.status is RegistrationStatus.APPLIED
+            and application.person == body.person
+        ):
+            applications.append(application)
     decided = _register(context, body, applications)
     if decided.refusal is not None:
         return decided
@@ -123,7 +123,10 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     slot_refusal = None
     if context.event_state.has_slots or body.slots is not UNSET:
         with_slots = with_chosen_slots(context, body)
-        body, slot_refusal = (body, with_slots) if isinstance(with_slots, StepResult) else (with_slots, None)
+        if isinstance(with_slots, StepResult):
+            slot_refusal = with_slots
+        else:
+            body = with_slots
     sale_refusal = closed_refusal(context)
     refusal = (
         (None if sale_refusal and _is_added_while_closed(context, body) else sale_refusal)
@@ -147,9 +150,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _record_refusal(context, body, refusal)
     status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED
     registration = _build_registration(context, body, status)
-    if refusal := _total_refusal(body, registration) or (
-        _appointment_refusal(context, registration) if body.device else None
-    ):
+    if refusal := _total_refusal(body, registration) or _appointment_refusal(context, body, registration):
         return _record_refusal(context, body, refusal)
     if _must_apply(context, body):
         return _create_application(context, body, registration)
@@ -170,11 +171,11 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
 
 
-def _appointment_refusal(context: Context, registration: Registration) -> StepResult | None:
+def _appointment_refusal(context: Context, body: Register, registration: Registration) -> StepResult | None:
     """Refuse a sale by a box office `device` if a chosen appointment slot is full."""
-    if context.has(Fix.UNIFORM_SALE_CHECKS) and any(
-        ticket.slot and not ticket.has_place for ticket in registration.items
-    ):
+    if not body.device or not context.has(Fix.UNIFORM_SALE_CHECKS):
+        return None
+    if any(ticket.slot and not ticket.has_place for ticket in registration.items):
         return refused(Refusal.FULL, "there is no room in a chosen slot")
     return None
 
@@ -406,9 +407,8 @@ def _apply_arrangement(
     recorded for each. The stated amount is recorded in full even if it exceeds the prices.
     """
     covered_by_ticket = {ticket.number: ticket.price_minor for ticket in tickets}
-    covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(
-        covered_by_ticket.values()
-    )
+    list_total_minor = sum(covered_by_ticket.values())
+    covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > list_total_minor
     if (
         stated_minor
         and covers_everything
@@ -439,11 +439,11 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
             tickets[-1].donation = True
         has_group = has_group or ticket_type.admits > 1
     # A group's first ticket carries the whole price; the others refer to it in `part_of`.
-    for index, leader_index in enumerate(
-        group_start_indexes(context.event.spec, body.ticket_types) if has_group else ()
-    ):
-        if leader_index != index:
-            tickets[index].part_of, tickets[index].price_minor = tickets[leader_index].number, 0
+    if has_group:
+        for index, leader_index in enumerate(group_start_indexes(context.event.spec, body.ticket_types)):
+            if leader_index != index:
+                tickets[index].part_of = tickets[leader_index].number
+                tickets[index].price_minor = 0
     if body.slots is not UNSET:
         for index, ticket in enumerate(tickets):
             ticket.slot = ordered_slot(body, index)
@@ -509,17 +509,14 @@ def _apply_discounts(
         dict(enumerate(body.prices)) if body.prices and prices_are_already_paid(context, body) else {}
     )
     uses_stated_prices = context.has(Fix.UNIFORM_SALE_CHECKS) and body.visit is UNSET
-    for ticket, line in zip(
-        (ticket for tickets in tickets_with_addons for ticket in tickets), lines, strict=True
-    ):
+    items = [ticket for tickets in tickets_with_addons for ticket in tickets]
+    for ticket, line in zip(items, lines, strict=True):
         if code is not None and line.uses_code:
             ticket.code = code.hash
         list_minor = (spec.ticket_type(ticket.ticket_type) or line.ticket_type).price_minor
         if uses_stated_prices:
-            keeps_price = ticket.addon is UNSET and stated_prices.get(line.ticket) not in (
-                None,
-                line.price_minor,
-            )
+            stated_minor = stated_prices.get(line.ticket)
+            keeps_price = ticket.addon is UNSET and stated_minor not in (None, line.price_minor)
             ticket.list_minor = list_minor if spec.prorated else UNSET
         else:
             # Older rules and pass visits recognize a special price by its difference from the list price.

@@ -43,11 +43,10 @@ def pending_commands(event: EventState, command: Command) -> Sequence[Command]:
     the same order.
     """
     refunds = pending_day_refunds(event, command)
-    order_id = (
-        event.ticket_owners.get(command.ticket_number)
-        if isinstance(command, CheckIn)
-        else getattr(command, "registration", "")
-    )
+    if isinstance(command, CheckIn):
+        order_id = event.ticket_owners.get(command.ticket_number)
+    else:
+        order_id = getattr(command, "registration", "")
     if not order_id or not event.event.moves.rescheduled_ms or isinstance(command, FollowEvent):
         return refunds
     return [FollowEvent(order_id, event.event.version), *refunds]

@@ -98,7 +98,8 @@ def waive_shortfall(after: Registration) -> None:
         return
     # The account allocates each part of a payment to a ticket number and a purpose (`pot`).
     paid_by_ticket = Counter[int]()
-    for allocation in () if after.account is UNSET else after.account.funds:
+    allocations = () if after.account is UNSET else after.account.funds
+    for allocation in allocations:
         if allocation.pot is Pot.PRICE:
             paid_by_ticket[allocation.ticket_number] += allocation.amount_minor
     tickets = [ticket for ticket in reversed(after.items) if ticket.has_place]

@@ -36,7 +36,9 @@ def transfer_recipients(
     service loads these registrations before it decides a payment, under every rules version.
     """
     # A recipient may have transferred the ticket again. Such a chain is followed only to a limited depth.
-    for ticket in origin.items if depth < limits.PASSED_ON_FOLLOWED else ():
+    if depth >= limits.PASSED_ON_FOLLOWED:
+        return
+    for ticket in origin.items:
         if (
             ticket.passed_on is True
             and not ticket.active

@@ -124,18 +124,18 @@ class Hall:
                 if seat is not None:
                     key = seat.key
                     masks = self.for_sale.setdefault(seat.pool, {})
-                    self.seats[key], self.positions[key] = seat, (row_index, position)
-                    masks[row_index] = masks.get(row_index, 0) | seat.is_for_sale << position
+                    self.seats[key] = seat
+                    self.positions[key] = row_index, position
+                    sale_bit = 1 << position if seat.is_for_sale else 0
+                    masks[row_index] = masks.get(row_index, 0) | sale_bit
         for pool, masks in self.for_sale.items():
             self.capacities[pool] = sum(mask.bit_count() for mask in masks.values())
 
     def pool_of(self, ticket_type: TicketType | None) -> str | None:
         """Return the ticket type's pool of reserved seats, if it has one."""
-        return (
-            next((pool for pool in ticket_type.pools if pool in self.capacities), None)
-            if ticket_type
-            else None
-        )
+        if ticket_type is None:
+            return None
+        return next((pool for pool in ticket_type.pools if pool in self.capacities), None)
 
     def offers(self, key: str, pool: str | None) -> bool:
         seat = self.seats.get(key)
@@ -160,14 +160,12 @@ class Hall:
         """
         groups: list[list[Seat]] = []
         last_row_index = last_position = -1
-        for (row_index, position), key in sorted(
-            (self.positions[key], key) for key in keys if key in self.positions
-        ):
+        located_keys = sorted((self.positions[key], key) for key in keys if key in self.positions)
+        for (row_index, position), key in located_keys:
             row = self.rows[row_index]
             between = () if row.is_table else row.cells[last_position + 1 : position]
-            if row_index != last_row_index or not all(
-                cell and cell.kind is SeatKind.COMPANION for cell in between
-            ):
+            has_gap = not all(cell and cell.kind is SeatKind.COMPANION for cell in between)
+            if row_index != last_row_index or has_gap:
                 groups.append([])
             groups[-1].append(self.seats[key])
             last_row_index, last_position = row_index, position
@@ -306,7 +304,9 @@ class _Parser:
 def _expand_range(text: str) -> list[str]:
     """The names in a range of numbers or letters, which may run backwards. Other text is a single name."""
     if numbers := _NUMBERS.fullmatch(text):
-        return list(map(str, _inclusive_range(int(numbers[1]), int(numbers[2]), 2 if numbers[3] else 1)))
+        first, last, every_second = numbers.groups()
+        step = 2 if every_second else 1
+        return [str(number) for number in _inclusive_range(int(first), int(last), step)]
     if _LETTERS.fullmatch(text):
         return list(map(chr, _inclusive_range(ord(text[0]), ord(text[2]), 1)))
     return [text]

@@ -142,11 +142,10 @@ class Occupancy:
         tables = [row for row in self.hall.tables if free.get(row, 0).bit_count() >= size]
         if not tables:
             return []
-        table = (
-            anchor.row
-            if anchor and anchor.row in tables
-            else min(tables, key=lambda row: free[row].bit_count())
-        )
+        if anchor and anchor.row in tables:
+            table = anchor.row
+        else:
+            table = min(tables, key=lambda row: free[row].bit_count())
         cells = enumerate(self.hall.rows[table].cells)
         return [seat.key for position, seat in cells if seat and free[table] >> position & 1]
 
@@ -166,8 +165,9 @@ class Occupancy:
     def _span(self, keys: list[str]) -> _Run:
         """Return the span from the leftmost to the rightmost of these seats, in the row of the first one."""
         coordinates = [self.hall.positions[key] for key in keys]
-        positions = [position for row, position in coordinates if row == coordinates[0][0]]
-        return _Run(coordinates[0][0], min(positions), max(positions) - min(positions) + 1)
+        first_row, _ = coordinates[0]
+        positions = [position for row, position in coordinates if row == first_row]
+        return _Run(first_row, min(positions), max(positions) - min(positions) + 1)
 
     def _next_part(
         self, pool: str, free: dict[int, int], party_size: int, max_size: int, anchor: _Run | None

@@ -25,7 +25,8 @@ def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec
     capacities = {pool.key: 0 if pool.key in old_hall.capacities else pool.capacity for pool in spec.pools}
     if len(capacities) < len(spec.pools):
         return spec  # validation reports the duplicate pool key
-    return replace(spec, pools=tuple(PoolSpec(*pool) for pool in (capacities | hall.capacities).items()))
+    capacities |= hall.capacities
+    return replace(spec, pools=tuple(PoolSpec(key, capacity) for key, capacity in capacities.items()))
 
 
 def check_hall(spec: EventSpec) -> Iterator[Fault]:
@@ -42,7 +43,8 @@ def check_hall(spec: EventSpec) -> Iterator[Fault]:
             yield Fault("pools", "hall_capacity", {"given": key, "capacity": capacity})
     for ticket_type in spec.ticket_types:
         # A ticket gets one seat, so it may use at most one of the plan's pools. An add-on may use none.
-        if len(hall.capacities.keys() & ticket_type.pools) > (1 if ticket_type.addon_to is None else 0):
+        max_seated_pools = 1 if ticket_type.addon_to is None else 0
+        if len(hall.capacities.keys() & ticket_type.pools) > max_seated_pools:
             yield Fault(f"categories.{ticket_type.key}.pools", "hall_pools")
 
 

@@ -27,12 +27,11 @@ def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
         For example, Friday is limited to 80 people and then cancelled. Weekend tickets also use either
         "stalls" (100 seats) or "balcony" (50), so Friday's capacity becomes 150.
         """
-        largest_pools = {
-            max(other_pools, key=lambda other: other.capacity)
-            for ticket_type in spec.ticket_types
-            if pool.key in ticket_type.pools
-            if (other_pools := [remaining[key] for key in ticket_type.pools if key in remaining])
-        }
+        largest_pools = set()
+        for ticket_type in spec.ticket_types:
+            other_pools = [remaining[key] for key in ticket_type.pools if key in remaining]
+            if pool.key in ticket_type.pools and other_pools:
+                largest_pools.add(max(other_pools, key=lambda other: other.capacity))
         needed = min(sum(other.capacity for other in largest_pools), limits.CAPACITY_MAX)
         return replace(pool, capacity=max(pool.capacity, needed))
 

@@ -52,20 +52,21 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
         entries = [ScheduleEntry(day, ticket) for day in spec.days if spec.day_admits(day.key, type_keys)]
     else:
         entries = [ScheduleEntry(Day("", spec.starts_local, spec.ends_local), ticket)]
-    addon_entries = [
-        entry
-        for item in sorted_by_slot(spec, registration.items)
-        if item.addon and item.addon.ticket == ticket.number and item.has_place
-        if (entry := slot_entry(spec, item))
-    ]
-    return entries + addon_entries
+    for item in sorted_by_slot(spec, registration.items):
+        is_own_addon = item.addon and item.addon.ticket == ticket.number
+        if is_own_addon and item.has_place and (addon_entry := slot_entry(spec, item)):
+            entries.append(addon_entry)
+    return entries
 
 
 def sorted_by_slot(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
     """Sort tickets by the start of their slot. Tickets without a slot come first, in their given order."""
-    return sorted(
-        tickets, key=lambda ticket: slot.planned_start_ms if (slot := find_slot(spec, ticket.slot)) else 0
-    )
+
+    def slot_start_ms(ticket: Ticket) -> int:
+        slot = find_slot(spec, ticket.slot)
+        return slot.planned_start_ms if slot else 0
+
+    return sorted(tickets, key=slot_start_ms)
 
 
 def slot_entry(spec: EventSpec, ticket: Ticket) -> ScheduleEntry | None:
@@ -82,9 +83,8 @@ def party_schedule(
 ) -> list[ScheduleEntry]:
     """Return the merged, sorted schedule of the tickets with these numbers, by default of all active ones."""
     entries: dict[str, ScheduleEntry] = {}
-    for ticket in [
-        ticket for ticket in registration.items if ticket.number in numbers
-    ] or registration.tickets():
+    selected = [ticket for ticket in registration.items if ticket.number in numbers]
+    for ticket in selected or registration.tickets():
         for entry in ticket_schedule(spec, registration, ticket):
             entries.setdefault(entry.period.key, entry)
     return sorted(entries.values(), key=lambda entry: entry.period.starts_local)
@@ -222,12 +222,13 @@ def tickets_in_slots(registration: Registration, slot_keys: Collection[str]) -> 
 
 def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ticket]:
     """The unused tickets that are valid only for their slots, and have none."""
-    return [
-        ticket
-        for ticket in registration.tickets()
-        if (ticket_type := spec.ticket_type(ticket.ticket_type)) and ticket_type.valid_days == ()
-        if ticket.checked_in_ms is None and not ticket_schedule(spec, registration, ticket)
-    ]
+    tickets = []
+    for ticket in registration.tickets():
+        ticket_type = spec.ticket_type(ticket.ticket_type)
+        is_slot_only = ticket_type is not None and ticket_type.valid_days == ()
+        if is_slot_only and ticket.checked_in_ms is None and not ticket_schedule(spec, registration, ticket):
+            tickets.append(ticket)
+    return tickets
 
 
 def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:

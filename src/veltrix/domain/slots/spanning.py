@@ -97,7 +97,8 @@ def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
     A time that `spec` changes counts as chosen. If the event consists only of its slots, its period follows
     the slots when their times are corrected.
     """
-    old, new = periods_of(event.spec), periods_of(spec)
+    old = periods_of(event.spec)
+    new = periods_of(spec)
     follows_slots = old == new == _span_of_slots(event.spec) and not event.moves.unextended
     if follows_slots and _cancelled_count(spec) <= _cancelled_count(event.spec):
         return _span_of_slots(spec) or new
@@ -110,11 +111,9 @@ def _span_of_slots(spec: EventSpec) -> dict[str, Day]:
     The result is empty unless the event is a single one without days that consists only of its slots.
     """
     slots = outer_slots(spec, day=None)
-    if (
-        spec.days
-        or spec.series
-        or not (slots and has_only_slots(spec) and all(item.slots for item in spec.programme))
-    ):
+    if spec.days or spec.series or not slots:
+        return {}
+    if not has_only_slots(spec) or not all(item.slots for item in spec.programme):
         return {}
     first_ms = min(slot.planned_start_ms for slot in slots)
     last_ms = max(slot.planned_end_ms for slot in slots)
@@ -156,8 +155,12 @@ def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
     old_items = {item.slots.key: item for item in before.programme if item.slots}
 
     def renumbered(item: ProgrammeItem) -> ProgrammeItem:
-        if not ((row := item.slots) and (old_item := old_items.get(row.key)) and (old_row := old_item.slots)):
+        row = item.slots
+        if not row or row.key not in old_items:
             return item
+        old_item = old_items[row.key]
+        old_row = old_item.slots
+        assert old_row is not None, "only items with slots are listed"
         old_numbers = {slot.planned_start_ms: slot.number for slot in item_slots(before, old_item)}
         starts_ms = [slot.planned_start_ms for slot in item_slots(spec, item)]
         numbering = old_row.numbering

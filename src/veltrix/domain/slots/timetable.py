@@ -90,28 +90,24 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
         return []
     day = spec.day(row.day)
     slot_date = item_date(spec, item)
-    is_row_closed = bool(day and day.cancelled) or bool(
-        row.weekdays and slot_date.isoweekday() not in row.weekdays
-    )
+    is_day_cancelled = bool(day and day.cancelled)
+    skips_weekday = bool(row.weekdays) and slot_date.isoweekday() not in row.weekdays
+    is_row_closed = is_day_cancelled or skips_weekday
     first_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
     has_date = spec.has_date(day)
     length_ms = row.minutes * _MINUTE_MS
     # A slot's position is its place in time. Its number never changes: after an earlier slot is added to a
     # row of two, the numbers in order of time are 3, 1, 2.
     positions = [(row.position(number), number) for number in numbers] or enumerate(row.numbers())
-    return [
-        Slot(
-            f"{row.key}/{number}",
-            item.title,
-            row,
-            number,
-            starts_ms := first_ms + row.offset_minutes(position) * _MINUTE_MS,
-            starts_ms + length_ms,
-            is_row_closed or number in row.closed,
-            has_date,
+    slots = []
+    for position, number in positions:
+        starts_ms = first_ms + row.offset_minutes(position) * _MINUTE_MS
+        ends_ms = starts_ms + length_ms
+        is_closed = is_row_closed or number in row.closed
+        slots.append(
+            Slot(f"{row.key}/{number}", item.title, row, number, starts_ms, ends_ms, is_closed, has_date)
         )
-        for position, number in positions
-    ]
+    return slots
 
 
 def item_period(spec: EventSpec, item: ProgrammeItem) -> Day:
@@ -130,7 +126,10 @@ def item_start(spec: EventSpec, item: ProgrammeItem) -> datetime:
     is_after_midnight = item.next_date
     if is_after_midnight is None:
         is_after_midnight = is_night(item.time, item_period(spec, item).starts_local)
-    return datetime.fromisoformat(f"{item_date(spec, item) + timedelta(days=is_after_midnight)}T{item.time}")
+    start_date = item_date(spec, item)
+    if is_after_midnight:
+        start_date += timedelta(days=1)
+    return datetime.fromisoformat(f"{start_date}T{item.time}")
 
 
 def item_date(spec: EventSpec, item: ProgrammeItem) -> date:

@@ -94,11 +94,12 @@ class DoorSaleOperations:
         self, request: HttpRequest, body: DoorSaleIn, cached_event: CachedEvent
     ) -> JsonResponse[DoorSaleOut]:
         spec = cached_event.event.spec
-        if faults := [
+        faults = [
             *buyer_faults(body.scan_id, body.name, body.email, self._settings),
             *list_faults("/check_in_list", spec, body.check_in_list),
             *_ticket_type_faults(spec, body),
-        ]:
+        ]
+        if faults:
             raise invalid_body(*faults)
         paid_by = None if body.paid_by is None else MoneySource(body.paid_by)
         if paid_by and paid_by not in offered_sources(spec):
@@ -107,14 +108,11 @@ class DoorSaleOperations:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
         commands = DoorCommands(self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._build_order(commands, body, paid_by), paid_by)
-        for index in [
-            index
-            for index, ticket in registration.indexed(registration.tickets(with_ended=True))
-            if body.check_in
-        ]:
-            with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
-                scanned = await commands.check_in(registration, index, body.check_in_list)
-                registration = scanned.registration or registration
+        if body.check_in:
+            for index, _ in list(registration.indexed(registration.tickets(with_ended=True))):
+                with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
+                    scanned = await commands.check_in(registration, index, body.check_in_list)
+                    registration = scanned.registration or registration
         return commands.respond(await self._sale_out(request, cached_event, registration))
 
     @Operation(
@@ -265,7 +263,8 @@ class DoorSaleOperations:
         last_payment = statement.reversible
         if last_payment and last_payment.payment.source not in DOOR_SOURCES:
             last_payment = None
-        tickets = [ticket for ticket in (await self._tickets.tickets_of([registration]))[0] if ticket.code]
+        door_tickets = (await self._tickets.tickets_of([registration]))[0]
+        tickets = [ticket for ticket in door_tickets if ticket.code]
         codes = [
             self._signer.ticket_code(cached_event.event.id, ticket.ticket_number, ticket.holder)
             for ticket in tickets
@@ -297,8 +296,9 @@ def _ticket_type_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFaul
     """Yield a fault for each unknown or hidden ticket type. Hidden types are not sold at the door."""
     offered = [ticket_type.key for ticket_type in spec.ticket_types if not ticket_type.hidden]
     for index, ticket in enumerate(body.tickets):
-        addons = {f"/addons/{number}": addon.ticket_type for number, addon in enumerate(ticket.addons)}
-        for path, key in ({"": ticket.ticket_type} | addons).items():
+        type_key_by_pointer = {f"/seats/{index}/category": ticket.ticket_type}
+        for number, addon in enumerate(ticket.addons):
+            type_key_by_pointer[f"/seats/{index}/addons/{number}/category"] = addon.ticket_type
+        for pointer, key in type_key_by_pointer.items():
             if key not in offered:
-                pointer = f"/seats/{index}{path}/category"
                 yield FieldFault(pointer, "wrong_value", {"expected": ", ".join(offered)})

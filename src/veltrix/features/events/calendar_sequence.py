@@ -58,8 +58,6 @@ def entry_identity(
     """
     if ticket_number is not None:
         return f"{registration}-{ticket_number}", sequence
-    return (
-        (registration, sequence)
-        if person is None
-        else person.calendar_uid_and_sequence(registration, sequence)
-    )
+    if person is None:
+        return registration, sequence
+    return person.calendar_uid_and_sequence(registration, sequence)

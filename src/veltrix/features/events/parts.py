@@ -79,15 +79,19 @@ class _EditableList:
             ),
         }
         entry = BodySchema(self.response_type, meaning=f"The {self.noun}")
+        success_status = 201 if method == "POST" else 200
+        description = ""
+        change_problems: tuple[str, ...] = ()
+        if is_change:
+            description = "Everything else stays as it is. After a 202, the decision has the whole event."
+            change_problems = (*_REFUSALS, "invalid_body", "upgrade_in_progress")
         return Operation(
             method,
             self.path if method == "POST" else f"{self.path}/{{{self.path_parameter}}}",
             verb + self.request_type.__name__.removesuffix("In"),  # the operation id, such as addQuestion
             f"{verb.title()} a {self.noun}",
             EVENTS,
-            "Everything else stays as it is. After a 202, the decision has the whole event."
-            if is_change
-            else "",
+            description,
             scope=Scope.WRITE if is_change else Scope.READ,
             idempotency=Idempotency.COMMAND,
             awaits_decision=is_change,
@@ -95,12 +99,8 @@ class _EditableList:
             if_match=is_change,
             body=bodies.get(method, ()),
             accepts=self.response_type,
-            answers={204: None} if method == "DELETE" else {201 if method == "POST" else 200: entry},
-            problems=(
-                "unknown_event",
-                "not_found",
-                *((*_REFUSALS, "invalid_body", "upgrade_in_progress") if is_change else ()),
-            ),
+            answers={204: None} if method == "DELETE" else {success_status: entry},
+            problems=("unknown_event", "not_found", *change_problems),
         )
 
     def entries(self, event: Json) -> dict[str, Json]:
@@ -223,7 +223,9 @@ class EventPartOperations:
         The response contains the whole event. A lock keeps concurrent changes of different entries from
         conflicting.
         """
-        (part, key), body, pointer = _target(request), whole_floats_to_int(body), ""
+        part, key = _target(request)
+        body = whole_floats_to_int(body)
+        pointer = ""  # the entry's JSON pointer within the event, once `build_patch` has run
 
         def build_patch(event: Json) -> Json:
             nonlocal pointer

@@ -121,11 +121,9 @@ class DuplicateFinder:
         if not registration_id.startswith(REGISTRATION):
             return None
         registration = await self._ports.queries.registration(registration_id)
-        return (
-            registration
-            if registration is not None and registration.event == self._cached_event.event.id
-            else None
-        )
+        if registration is None or registration.event != self._cached_event.event.id:
+            return None
+        return registration
 
     def close(self) -> None:
         """Cancel all searches."""
@@ -173,23 +171,15 @@ class DuplicateFinder:
             return []
         contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for _, order in versions])
         current_by_id = {registration.id: registration for registration in registrations}
-        existing = [
-            _ExistingRegistration(
-                command=command,
-                name=None if contact is None else name_key(contact.name),
-                ticket_types=tuple(sorted(ticket.ticket_type for ticket in version.tickets_and_donations())),
-                registration=current_by_id.get(version.id)
-                or await queries.registration(version.id)
-                or version,
-                order=contact.metadata.get(ORDER_KEY, "")
-                if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT
-                else "",
-            )
-            for (command, version), contact in zip(versions, contacts, strict=True)
-        ]
-        unexpired = [
-            candidate
-            for candidate in existing
-            if candidate.registration.status is not RegistrationStatus.EXPIRED
-        ]
+        unexpired = []
+        for (command, version), contact in zip(versions, contacts, strict=True):
+            current = current_by_id.get(version.id) or await queries.registration(version.id) or version
+            if current.status is RegistrationStatus.EXPIRED:
+                continue
+            name = None if contact is None else name_key(contact.name)
+            ticket_types = tuple(sorted(ticket.ticket_type for ticket in version.tickets_and_donations()))
+            order_number = ""
+            if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT:
+                order_number = contact.metadata.get(ORDER_KEY, "")
+            unexpired.append(_ExistingRegistration(command, name, ticket_types, current, order_number))
         return sorted(unexpired, key=lambda candidate: candidate.registration.status not in ACTIVE)

@@ -61,11 +61,9 @@ class OpenedInvitation(NamedTuple):
             registration.invitation == self.invitation.number
             and registration.person == self.invitation.person
         )
-        return (
-            registration
-            if is_from_link and not registration.has_price() and not registration.is_passed_on
-            else None
-        )
+        if is_from_link and not registration.has_price() and not registration.is_passed_on:
+            return registration
+        return None
 
 
 def answer_of(invitation: Invitation, guests: GuestList) -> InvitationAnswer:
@@ -128,15 +126,18 @@ class InvitationAnswers:
         """Whether one invitation has no answer. `uses` is the result of `counters`."""
         if invitation.declined_ms or is_invitation_used(uses, invitation.number):
             return False
-        return (await self._look_up(event, invitation))[0] is InvitationAnswer.NONE
+        answer, _ = await self._look_up(event, invitation)
+        return answer is InvitationAnswer.NONE
 
     async def has_ordered(self, event: str, invitation: Invitation) -> bool:
         """Whether the invitee has a registration, including an application or an ended one."""
-        return bool((await self._look_up(event, invitation))[1])
+        _, registrations = await self._look_up(event, invitation)
+        return bool(registrations)
 
     async def has_active_registration(self, event: str, invitation: Invitation) -> bool:
         """Whether the invitee has an active registration or application."""
-        return any(order.status in ACTIVE for order in (await self._look_up(event, invitation))[1])
+        _, registrations = await self._look_up(event, invitation)
+        return any(order.status in ACTIVE for order in registrations)
 
     async def counters(self, event: str) -> Mapping[str, int]:
         """Return the event's use counters, which record the invitations that have been used."""
@@ -151,10 +152,9 @@ class InvitationAnswers:
             raise Problem("unknown_invitation")
         invitation, message = await self._store.by_link(view.event, link)
         answer, registrations = await self._look_up(view.event.id, invitation)
-        is_yes = answer is InvitationAnswer.YES
-        active = [
-            order for order in registrations if is_yes and order.status in ACTIVE and not order.is_application
-        ]
+        active = []
+        if answer is InvitationAnswer.YES:
+            active = [order for order in registrations if order.status in ACTIVE and not order.is_application]
         is_used = is_invitation_used(view.code_uses, invitation.number)
         if is_used and not any(registration.uses_invitation for registration in registrations):
             answer = InvitationAnswer.YES  # its registration has another address by now

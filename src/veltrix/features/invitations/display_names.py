@@ -31,10 +31,11 @@ _NOT_IN_NAME: Final = re.compile(r"[@()\[\]<>\"=:;|/?!]|\w\.[a-z]{2}")
 
 def display_name(text: str, address: str, *, is_last_first: bool = False) -> str:
     """Normalize a display name, so that `Wolf, Tom, Dr. (Sales)` becomes `Dr. Tom Wolf`."""
-    text = " ".join(sanitize_line(_decoded(unquote(text.strip()[: 2 * limits.NAME_MAX_CHARS]))).split())
-    text = _REMARK.sub("", text).strip(_SURROUNDING_PUNCTUATION) or text.strip(
-        _SURROUNDING_PUNCTUATION + "()[]"
-    )
+    text = text.strip()[: 2 * limits.NAME_MAX_CHARS]
+    text = sanitize_line(_decoded(unquote(text)))
+    text = " ".join(text.split())
+    without_remarks = _REMARK.sub("", text).strip(_SURROUNDING_PUNCTUATION)
+    text = without_remarks or text.strip(_SURROUNDING_PUNCTUATION + "()[]")
     parts = [part for part in map(str.strip, text.split(",")) if part and not _SUFFIX.fullmatch(part)]
     titles = [part for part in parts if _TITLE.fullmatch(part)]
     match [part for part in parts if part not in titles]:
@@ -76,13 +77,12 @@ def name_among(cells: Sequence[str], address: str, leading: int) -> str:
     # Otherwise, look for a given name and a family name in two separate cells. Either both match
     # ("Acme | Tom | Wolf | tom.wolf@…"), or the first matches and is followed by the second
     # ("Tom | Wolf | Acme | tom@…"), or they are the only candidates.
-    pair = (
-        names_in_address
-        if len(names_in_address) == 2
-        else names[:2]
-        if names_in_address == names[:1]
-        else names
-    )
+    if len(names_in_address) == 2:
+        pair = names_in_address
+    elif names_in_address == names[:1]:
+        pair = names[:2]
+    else:
+        pair = names
     if len(pair) != 2 or not _FAMILY_NAME.fullmatch(pair[1]) or (" " in pair[0] and not names_in_address):
         return ""
     # In "Wolf | Tom | tom.wolf@…", the address suggests that the second cell is the given name.

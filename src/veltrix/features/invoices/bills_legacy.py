@@ -39,15 +39,13 @@ def charges_by_part(order: str, parts: OrderParts, language: str) -> list[Invoic
     if charged_order(billing) != order:
         return [InvoiceCharges()] * (1 + len(parts.others))
     invoice = open_invoice(billing, order)
-    return [
-        _part_charges(parts.billing, billing, language),
-        *(
-            _part_charges(part, _with_own_invoice_lines(part, invoice), language)
-            if part.registration.event != billing.event and not part.registration.invoices
-            else InvoiceCharges()
-            for part in parts.others
-        ),
-    ]
+    charges = [_part_charges(parts.billing, billing, language)]
+    for part in parts.others:
+        if part.registration.event != billing.event and not part.registration.invoices:
+            charges.append(_part_charges(part, _with_own_invoice_lines(part, invoice), language))
+        else:
+            charges.append(InvoiceCharges())
+    return charges
 
 
 def _part_charges(part: Part, registration: Registration, language: str) -> InvoiceCharges:
@@ -60,23 +58,22 @@ def _with_own_invoice_lines(part: Part, invoice: Invoice | None) -> Registration
     if invoice is None:
         return part.registration
     local_numbers = {number: local for local, number in part.numbers.items()}
-    lines = tuple(
-        replace(line, ticket_numbers=numbers, day=UNSET)
-        for line in invoice.lines
-        if (
-            numbers := tuple(
-                local_numbers[number] for number in line.ticket_numbers if number in local_numbers
-            )
-        )
-    )
-    return replace(part.registration, invoices=(replace(invoice, lines=lines),))
+    lines = []
+    for line in invoice.lines:
+        numbers = tuple(local_numbers[number] for number in line.ticket_numbers if number in local_numbers)
+        if numbers:
+            lines.append(replace(line, ticket_numbers=numbers, day=UNSET))
+    return replace(part.registration, invoices=(replace(invoice, lines=tuple(lines)),))
 
 
 def _receivers(parts: OrderParts) -> Iterator[tuple[Part, set[int]]]:
     """Yield each registration that received invoice lines, with the original numbers of its tickets."""
     transferred = set(transferred_ticket_numbers(parts.billing.registration))
-    for part in parts.others if transferred else ():
-        if (invoices := part.registration.invoices) and invoices[0].received:
+    if not transferred:
+        return
+    for part in parts.others:
+        invoices = part.registration.invoices
+        if invoices and invoices[0].received:
             yield part, transferred.intersection(part.numbers.values())
 
 

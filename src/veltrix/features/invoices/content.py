@@ -186,17 +186,15 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
                 decrypted[payload.key_id] = _decrypt_texts(
                     payload, registration.event, keys.get(payload.key_id)
                 )
-    return [
-        [
-            None
-            if payload is None
-            else _with_about_date(
-                _with_order_details(decrypted[payload.key_id], registration), invoice, registration
-            )
-            for invoice, payload in zip(registration.invoices or (), payloads, strict=True)
-        ]
-        for registration, payloads in zip(registrations, payloads_by_registration, strict=True)
-    ]
+    texts_by_registration = []
+    for registration, payloads in zip(registrations, payloads_by_registration, strict=True):
+        invoice_texts: list[InvoiceTexts | None] = []
+        for invoice, payload in zip(registration.invoices or (), payloads, strict=True):
+            texts = None if payload is None else decrypted[payload.key_id]
+            texts = _with_order_details(texts, registration)
+            invoice_texts.append(_with_about_date(texts, invoice, registration))
+        texts_by_registration.append(invoice_texts)
+    return texts_by_registration
 
 
 def _with_about_date(
@@ -242,10 +240,11 @@ async def read_requested_invoice(vault: Vault, registration: Registration) -> In
 def _invoice_payloads(registration: Registration) -> list[EncryptedPayload | None]:
     """Return the encrypted payload of each invoice: its own, or else that of the previous invoice."""
     payloads: list[EncryptedPayload | None] = []
+    payload = None
     for invoice in registration.invoices or ():
-        payloads.append(
-            invoice.payload if invoice.payload is not UNSET else payloads[-1] if payloads else None
-        )
+        if invoice.payload is not UNSET:
+            payload = invoice.payload
+        payloads.append(payload)
     return payloads
 
 
@@ -283,9 +282,9 @@ def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
     if not texts.deductible:
         return 0
     return sum(
-        (line.price_minor - (line.price_minor if line.worth_minor is UNSET else line.worth_minor))
-        * len(line.ticket_numbers)
+        (line.price_minor - line.worth_minor) * len(line.ticket_numbers)
         for line in invoice.lines
+        if line.worth_minor is not UNSET
     )
 
 
@@ -320,7 +319,10 @@ def title_of(line: InvoiceLine, texts: InvoiceTexts, language: str) -> str:
         title = f"{title}, {abandoned_text(shown, language) if line.undated else shown}"
     if not line.kept:
         return title
-    # The fee is for a change to a cheaper ticket, for a cancellation whose refund the organizer has yet to
-    # decide, or for any other cancellation.
-    key = "downgrade" if line.downgrade else "undecided" if line.undecided else "kept"
+    if line.downgrade:  # a fee for changing to a cheaper ticket
+        key = "downgrade"
+    elif line.undecided:  # a cancellation whose refund the organizer has yet to decide
+        key = "undecided"
+    else:
+        key = "kept"
     return str(texts_in(language, "invoices")[key].format(title=title))

@@ -40,10 +40,8 @@ def _tax_words(seller: str, buyer: str, language: str) -> dict[str, str]:
     """
     templates = texts(language, "invoices")["local"]
     words = dict[str, str]()
-    seller_names, buyer_names = (
-        _tax_names().get(country, {}).get(language) or _tax_names().get(country, {}).get("any", {})
-        for country in (seller, buyer)
-    )
+    seller_names = _tax_names_in(seller, language)
+    buyer_names = _tax_names_in(buyer, language)
     if tax := seller_names.get("tax"):
         words = {key: templates[key].replace("{tax}", tax) for key in ("price_taxed", "tax_on", "exempt")}
         words["tax"] = tax
@@ -52,6 +50,11 @@ def _tax_words(seller: str, buyer: str, language: str) -> dict[str, str]:
     if name := buyer_names.get("number"):
         words["buyer_vat_id"] = templates["buyer_vat_id"].format(name=name)
     return words
+
+
+def _tax_names_in(country: str, language: str) -> dict[str, str]:
+    names_by_language = _tax_names().get(country, {})
+    return names_by_language.get(language) or names_by_language.get("any", {})
 
 
 @cache
@@ -84,4 +87,5 @@ def _formats(language: str, country: str) -> tuple[NumberStyle | None, bool]:
 
     style = style_of(country_locale)
     is_usual = style == style_of(Locale.parse(language, sep="-"))
-    return None if is_usual else style, country_locale.date_formats["long"].pattern.startswith("M")
+    is_month_first = country_locale.date_formats["long"].pattern.startswith("M")
+    return None if is_usual else style, is_month_first

@@ -61,9 +61,8 @@ def has_electronic(invoice: Invoice, texts: InvoiceTexts) -> bool:
     smallest_writable_minor = 10 ** max(0, MINOR_DIGITS.get(invoice.currency, 2) - _DIGITS_MAX)
     sums = [amount for rate in rate_sums(invoice.lines) for amount in (rate.net_minor, rate.tax_minor)]
     amounts = [*sums, *line_nets(invoice.lines), owed_minor(invoice)]
-    return not (texts.receipt or invoice.is_test_mode) and not any(
-        amount % smallest_writable_minor for amount in amounts
-    )
+    has_writable_amounts = all(amount % smallest_writable_minor == 0 for amount in amounts)
+    return has_writable_amounts and not texts.receipt and not invoice.is_test_mode
 
 
 def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: Mapping[str, str]) -> bytes:
@@ -226,11 +225,9 @@ def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
     account = texts.account
     tag = "ram:SpecifiedTradeSettlementPaymentMeans"
     if account is None or not owed_minor(invoice):
-        return (
-            _node(tag, _leaf("ram:TypeCode", _MEANS_NOT_DEFINED))
-            if texts.profile is Profile.XRECHNUNG
-            else ""
-        )
+        if texts.profile is Profile.XRECHNUNG:
+            return _node(tag, _leaf("ram:TypeCode", _MEANS_NOT_DEFINED))
+        return ""
     return _node(
         tag,
         _leaf("ram:TypeCode", _SEPA if invoice.currency == "EUR" else _TRANSFER),

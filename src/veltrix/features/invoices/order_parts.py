@@ -122,15 +122,16 @@ class OrderFinder:
         booking = await self._bookings.get(organizer, booking_id)
         is_abandoned = booking is not None and booking.value.stage is BookingStage.RELEASED
         roots: list[Registration | None] = []
-        for occurrence in () if booking is None else booking.value.dates:
+        occurrences = () if booking is None else booking.value.dates
+        for occurrence in occurrences:
             if occurrence.registration == root.id:
                 roots.append(root)
             elif not occurrence.registration and not occurrence.refusal and not is_abandoned:
                 roots.append(None)
-            elif occurrence.registration and (
-                other := await self._queries.registration(occurrence.registration)
-            ):
-                roots.append(other)
+            elif occurrence.registration:
+                other = await self._queries.registration(occurrence.registration)
+                if other:
+                    roots.append(other)
         return roots if any(roots) else [root, *roots]
 
     async def _add_descendants(self, nodes: list[_Node]) -> bool:
@@ -140,14 +141,8 @@ class OrderFinder:
                 return False
             for child_id, transferred in _transfers(parent):
                 if (child := await self._queries.registration(child_id)) is not None:
-                    nodes.append(
-                        _Node(
-                            child,
-                            tree_index,
-                            parent,
-                            _map_ticket_numbers(child.priced_units(with_ended=True), transferred),
-                        )
-                    )
+                    inherited = _map_ticket_numbers(child.priced_units(with_ended=True), transferred)
+                    nodes.append(_Node(child, tree_index, parent, inherited))
             if parent.account is UNSET or parent.account.rebooked is None:
                 continue
             child = await self._queries.registration(parent.account.rebooked.to)
@@ -214,17 +209,18 @@ def _invoice_ticket_numbers(
     )
     spacing = LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
     # Offset 0 is reserved for the billing registration. Unless that is the first root, all trees move up.
-    skips_first_range = billing is not nodes[0].registration
-    offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
+    first_range = 0 if billing is nodes[0].registration else 1
+    offsets: dict[str, int] = {}
+    numbers: dict[str, dict[int, int]] = {}
     for registration, tree_index, parent, inherited in nodes:
-        offset = (tree_index + skips_first_range) * spacing
+        offset = (first_range + tree_index) * spacing
         inherited_numbers = {}
         if registration is billing:
             offset = 0
         elif parent is not None:
-            offset = offsets[parent.id] + (
-                0 if parent.event == registration.event else _REBOOKED_TICKET_OFFSET
-            )
+            offset = offsets[parent.id]
+            if parent.event != registration.event:
+                offset += _REBOOKED_TICKET_OFFSET
             inherited_numbers = {number: numbers[parent.id][origin] for number, origin in inherited.items()}
         offsets[registration.id] = offset
         numbers[registration.id] = {

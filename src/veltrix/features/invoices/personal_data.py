@@ -10,6 +10,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain.money.orders import order_of
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.billing import invoices_of, order_awaiting_invoice
 from veltrix.features.invoices.issuing import InvoiceService
 from veltrix.features.privacy.data_subject import DataSubject
@@ -50,18 +51,17 @@ class InvoiceData(PersonalDataStore):
         An invoice names the attendees, so the orders in which the person is a guest count too.
         """
         years = self._settings.current.invoice_years
-        orders = {
-            (registration.id, order): registration
-            for event_data in subject.events
-            for registration in event_data.registrations
-            for order in sorted(event_data.orders)
-        } | {
-            (registration.id, order_of(registration)): registration
-            for event_data in subject.events
-            for registration in event_data.guest_registrations
-        }
-        erased.kept_invoices = [
+        orders: dict[tuple[str, str], Registration] = {}  # by registration id and order id
+        for event_data in subject.events:
+            for registration in event_data.registrations:
+                for order in sorted(event_data.orders):
+                    orders[registration.id, order] = registration
+        for event_data in subject.events:
+            for registration in event_data.guest_registrations:
+                orders[registration.id, order_of(registration)] = registration
+        retained = [
             KeptInvoice(invoice.name, registration.kept_until(invoice, years))
             for (_, order), registration in orders.items()
             for invoice in invoices_of(registration, order)
-        ] or UNSET
+        ]
+        erased.kept_invoices = retained or UNSET

@@ -35,16 +35,15 @@ def choose_profile(seller: InvoiceParty, buyer: InvoiceParty) -> Profile | None:
 def missing_for(profile: Profile, seller: InvoiceParty) -> list[str]:
     """Return the names of the seller details that the profile requires and that are missing."""
     email = seller.email.strip() if _EMAIL.fullmatch(seller.email.strip()) else ""
-    needed = (
-        {"siren": siren_of(seller), "email": email}
-        if profile is Profile.FRANCE
-        else {
+    if profile is Profile.FRANCE:
+        needed = {"siren": siren_of(seller), "email": email}
+    else:
+        needed = {
             "contact": seller.contact,
             "phone": seller.phone,
             "email": email,
             "postal_code": seller.postal_code,
         }
-    )
     return [name for name, value in needed.items() if not value]
 
 

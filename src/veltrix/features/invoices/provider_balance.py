@@ -112,12 +112,11 @@ class ProviderBalance:
             if reason := self._mismatch_reason(line):
                 sums[reason] -= line.amount_minor
         for currency, sums in sorted(by_currency.items()):
-            summed_lines = (
-                *_BALANCE_LINES,
-                *(reason for reason in _MISMATCH_REASONS if sums[reason] and self.is_itemized),
-            )
+            summed_lines = list(_BALANCE_LINES)
+            if self.is_itemized:
+                summed_lines += [reason for reason in _MISMATCH_REASONS if sums[reason]]
             sums["difference"] = sums["closing"] - sum(sums[name] for name in summed_lines)
-            names = (
-                (*summed_lines, "difference", "closing") if any(self.statements.values()) else _ORDER_LINES
-            )
-            yield from ((name, currency, sums[name]) for name in names)
+            has_statement = any(self.statements.values())
+            names = (*summed_lines, "difference", "closing") if has_statement else _ORDER_LINES
+            for name in names:
+                yield name, currency, sums[name]

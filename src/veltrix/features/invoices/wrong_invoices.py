@@ -45,15 +45,17 @@ class WrongInvoices:
 
     async def inspect(self, registration: Registration) -> None:
         """Record those of the registration's orders whose invoice has wrong rates."""
-        for order in orders_of(registration) if registration.account else ():
+        if not registration.account:
+            return
+        for order in orders_of(registration):
             bill = await self._reconciler.bills.load(registration, order)
-            if bill.invoice and bill.has_wrong_vat():
-                event, now_ms = bill.cached_event.event, self._ports.clock.now_ms()
-                difference_minor = net_total(bill.invoiced_lines) - net_total(bill.lines)
-                wrong = WrongInvoice(order, bill.registration.id, difference_minor, bill.invoice.currency)
-                await self._records.add(
-                    self._records.new(event.organizer, order, wrong, now_ms, event=event.id)
-                )
+            if not bill.invoice or not bill.has_wrong_vat():
+                continue
+            event = bill.cached_event.event
+            now_ms = self._ports.clock.now_ms()
+            difference_minor = net_total(bill.invoiced_lines) - net_total(bill.lines)
+            wrong = WrongInvoice(order, bill.registration.id, difference_minor, bill.invoice.currency)
+            await self._records.add(self._records.new(event.organizer, order, wrong, now_ms, event=event.id))
 
     async def by_event(self, organizer: str) -> dict[str, list[WrongInvoice]]:
         """Return the wrong invoices by event id. The first few are rechecked, and dropped if corrected."""

@@ -16,6 +16,7 @@ import asyncio
 import zlib
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
+from itertools import count
 from typing import Final, NamedTuple
 
 import msgspec
@@ -143,8 +144,8 @@ class ChangeListOperations:
         sources = [
             self._record_entries(organizer, cursor),
             *(
-                self._fact_entries(organizer, cursor, *partition_and_seq, limit)
-                for partition_and_seq in enumerate(last_seqs)
+                self._fact_entries(organizer, cursor, partition, last_seq, limit)
+                for partition, last_seq in enumerate(last_seqs)
             ),
         ]
         # Merge the sources: hold the next entry of each, and repeatedly take the oldest.
@@ -205,13 +206,9 @@ class ChangeListOperations:
             if (since_ms := parse_instant(query["since"])) is None:
                 raise invalid_query("since", "no_time")
             _, record_position = await self._change_log.last(organizer, (since_ms, ""))
-            positions += [
-                record_position,
-                *[
-                    await self._position_at(since_ms, *partition_and_seq)
-                    for partition_and_seq in enumerate(last_seqs)
-                ],
-            ]
+            positions.append(record_position)
+            for partition, last_seq in enumerate(last_seqs):
+                positions.append(await self._position_at(since_ms, partition, last_seq))
         return FeedPosition(seqs=positions)
 
     async def _position_at(self, since_ms: int, partition: int, last_seq: int) -> int:
@@ -221,19 +218,20 @@ class ChangeListOperations:
         while low < high:
             middle = (low + high) // 2
             facts = await self._queries.facts(partition, after_seq=middle, limit=1)
-            low, high = (middle + 1, high) if facts and facts[0].log_time_ms < since_ms else (low, middle)
+            if facts and facts[0].log_time_ms < since_ms:
+                low = middle + 1
+            else:
+                high = middle
         return low * _POSITIONS_PER_FACT
 
     async def _record_entries(self, organizer: str, cursor: FeedPosition) -> AsyncIterator[_Entry]:
-        number = cursor.last_seq(_RECORD_LOG_INDEX)
-        while record := await self._change_log.get(organizer, number := number + 1):
+        for number in count(cursor.last_seq(_RECORD_LOG_INDEX) + 1):
+            record = await self._change_log.get(organizer, number)
+            if not record:
+                return
             at_ms = record.document.created_ms
-            yield _Entry(
-                at_ms,
-                _RECORD_LOG_INDEX,
-                number,
-                encode_record_change(record.value, at_ms, self._links.base_url),
-            )
+            body = encode_record_change(record.value, at_ms, self._links.base_url)
+            yield _Entry(at_ms, _RECORD_LOG_INDEX, number, body)
 
     async def _fact_entries(
         self, organizer: str, cursor: FeedPosition, partition: int, last_seq: int, limit: int
@@ -255,19 +253,14 @@ class ChangeListOperations:
                 # Index 0 is the fact itself, and the others are its derived changes.
                 for index in range(len(changes_of(numbered_fact)) + 1):
                     position = (numbered_fact.seq - 1) * _POSITIONS_PER_FACT + index + 1
-                    if position > cursor.last_seq(source_index):
-                        body = (
-                            encode_fact_change(numbered_fact, index, base_url, id_ranges)
-                            if index
-                            else encode_public_fact(numbered_fact, base_url, id_ranges)
-                        )
-                        yield _Entry(
-                            numbered_fact.log_time_ms,
-                            source_index,
-                            position,
-                            body,
-                            person_erased_by(numbered_fact.fact),
-                        )
+                    if position <= cursor.last_seq(source_index):
+                        continue
+                    if index:
+                        body = encode_fact_change(numbered_fact, index, base_url, id_ranges)
+                    else:
+                        body = encode_public_fact(numbered_fact, base_url, id_ranges)
+                    erased = person_erased_by(numbered_fact.fact)
+                    yield _Entry(numbered_fact.log_time_ms, source_index, position, body, erased)
             after_seq = facts[-1].seq
             read_size = min(2 * read_size, limit)
 
@@ -280,11 +273,10 @@ class ChangeListOperations:
             for change in changes
             if change.data.registration or is_id(REGISTRATION, change.subject)
         }
-        for event_id, subject, is_certain in (
-            await self._queries.mentions(erased_people) if erased_people else ()
-        ):
-            if is_certain and is_id(REGISTRATION, subject):
-                affected.add((event_id, subject))
+        if erased_people:
+            for event_id, subject, is_certain in await self._queries.mentions(erased_people):
+                if is_certain and is_id(REGISTRATION, subject):
+                    affected.add((event_id, subject))
         by_event = defaultdict[str, list[Registration]](list)
         for registration_id in sorted({subject for _, subject in affected}):
             registration = await self._queries.registration(registration_id)

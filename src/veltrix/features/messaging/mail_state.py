@@ -63,8 +63,9 @@ class MailStates:
         files (`SPOOL`). Without that report, this process's settings decide.
         """
         targets = await self._notification.deliveries.targets([EMAIL, TRANSPORT])
-        transport_sends_mail = [target.why != SPOOL for target in targets if target.name == TRANSPORT]
-        if not (transport_sends_mail[0] if transport_sends_mail else self._settings.current.mail_leaves):
+        transport = next((target for target in targets if target.name == TRANSPORT), None)
+        sends_mail = self._settings.current.mail_leaves if transport is None else transport.why != SPOOL
+        if not sends_mail:
             return MailState.NOT_SET_UP
         is_paused = any(target.state is not TargetState.CLOSED for target in targets)
         return MailState.FAILING if is_paused else MailState.WORKING
@@ -83,12 +84,13 @@ class MailStates:
 
     async def _read(self, organizer: str) -> MailState:
         if organizer != ANY_ORGANIZER:
-            has_account = await self.has_account(organizer)
-            return await (self._accounts_state([organizer]) if has_account else self.deployment_state())
+            if await self.has_account(organizer):
+                return await self._accounts_state([organizer])
+            return await self.deployment_state()
         state = await self.deployment_state()
-        organizers = (
-            [] if state is MailState.WORKING else await self._accounts.organizers(limits.PAGE_DEFAULT_ROWS)
-        )
+        if state is MailState.WORKING:
+            return state
+        organizers = await self._accounts.organizers(limits.PAGE_DEFAULT_ROWS)
         return await self._accounts_state(organizers) if organizers else state
 
     async def _accounts_state(self, organizers: list[str]) -> MailState:

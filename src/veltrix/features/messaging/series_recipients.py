@@ -42,10 +42,13 @@ class SeriesRecipients:
         """
         series = event.spec.series
         event_ids = await self._series.events_of(event.organizer, series.id) if series else []
+        if event.id not in event_ids:
+            return []
         events = []
-        for other_event_id in event_ids if event.id in event_ids else ():
-            is_wanted = other_event_id != event.id and key.can_access_event(other_event_id)
-            view = await self._ports.queries.event(other_event_id) if is_wanted else None
+        for other_event_id in event_ids:
+            if other_event_id == event.id or not key.can_access_event(other_event_id):
+                continue
+            view = await self._ports.queries.event(other_event_id)
             if view is None or not view.event.spec.is_date or view.event.status is EventStatus.DRAFT:
                 continue
             if dates is MessageDates.ALL or not has_passed(view.event, self._ports.clock.now_ms()):
@@ -62,14 +65,8 @@ class SeriesRecipients:
         A retry returns the same addressees. Each event hashes addresses with its own key, so the personal
         data of the contact and of the tickets is decrypted to compare addresses.
         """
-        payloads = {
-            payload.key_id: payload
-            for payload in (
-                registration.payload,
-                *(ticket.payload for ticket in registration.guests(with_ended=True)),
-            )
-            if payload
-        }
+        guest_payloads = [ticket.payload for ticket in registration.guests(with_ended=True)]
+        payloads = {payload.key_id: payload for payload in (registration.payload, *guest_payloads) if payload}
         people = await decrypt_payloads(
             self._ports.vault, registration.event, [payloads[addressee.key_id] for addressee in addressees]
         )

@@ -91,12 +91,10 @@ class UnsentMails:
                     ended.add((notice.registration, notice.recipient))
             for delivery in page:
                 notice = delivery.notice
-                deduplication_key = (notice.event, notice.recipient if notice.event else notice.thread)
-                if (
-                    not deduplication_key[1]
-                    or deduplication_key in seen
-                    or (notice.registration, notice.recipient) in ended
-                ):
+                addressee = notice.recipient if notice.event else notice.thread
+                deduplication_key = (notice.event, addressee)
+                has_ended = (notice.registration, notice.recipient) in ended
+                if not addressee or deduplication_key in seen or has_ended:
                     continue
                 seen.add(deduplication_key)
                 if notice.event and notice.event not in is_upcoming:

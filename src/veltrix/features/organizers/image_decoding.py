@@ -66,7 +66,8 @@ def decode_image(content: bytes, max_size: tuple[int, int]) -> Image.Image:
     Raises `TooManyPixels`. A damaged file can raise any exception.
     """
     decoded = _decode_heic(content) if _HEIC_BRAND.match(content) else _decode(content, 2 * max(max_size))
-    small = _downscale(decoded, max_size[::-1] if decoded.orientation > 4 else max_size)
+    is_sideways = decoded.orientation > 4
+    small = _downscale(decoded, max_size[::-1] if is_sideways else max_size)
     if decoded.orientation in _TRANSPOSITIONS:
         small = small.transpose(_TRANSPOSITIONS[decoded.orientation])
     profile = decoded.profile or (_display_p3() if _P3_TAG.search(content, 0, _HEADER_BYTES) else None)
@@ -129,7 +130,8 @@ def _downscale(decoded: _Decoded, max_size: tuple[int, ...]) -> Image.Image:
     scale = max(1.0, width / max_size[0], height / max_size[1])
     factor = max(1, int(scale / 2))
     strip_height = factor * max(1, _STRIP_PIXELS // (width * factor))
-    reduced = Image.new(_to_8_bits(decoded.rows(0, 1)).mode, (-(-width // factor), -(-height // factor)))
+    reduced_size = -(-width // factor), -(-height // factor)  # rounded up
+    reduced = Image.new(_to_8_bits(decoded.rows(0, 1)).mode, reduced_size)
     for top in range(0, height, strip_height):
         strip = _to_8_bits(decoded.rows(top, min(top + strip_height, height)))
         reduced.paste(strip.reduce(factor), (0, top // factor))

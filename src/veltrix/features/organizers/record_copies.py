@@ -92,14 +92,8 @@ class RecordCopier:
 
         A stopped message is included only if it stopped because of a cancellation, or because it was late.
         """
-        return [
-            record
-            for record in await self.messages.of_event((await self.event_cache.find(event_id)).event)
-            if (send := record.value.body.send) and send.when is not When.NOW
-            if not record.value.body.earlier
-            if record.value.status is not MessageStatus.STOPPED
-            or record.value.reason in ("cancelled", "late")
-        ]
+        event = (await self.event_cache.find(event_id)).event
+        return [record for record in await self.messages.of_event(event) if _is_planned(record.value)]
 
     async def _schedule(self, key: ApiKey, planned: PlannedMessage, target: Event) -> None:
         """Store the message for `target`, with a fixed sending time shifted to that event's start."""
@@ -116,6 +110,13 @@ class RecordCopier:
         await records.add(
             records.new(target.organizer, message_id, message, now_ms, event=target.id, about=target.id)
         )
+
+
+def _is_planned(message: Message) -> bool:
+    send = message.body.send
+    if not send or send.when is When.NOW or message.body.earlier:
+        return False
+    return message.status is not MessageStatus.STOPPED or message.reason in ("cancelled", "late")
 
 
 def _planned(message: Message, event: Event) -> PlannedMessage:

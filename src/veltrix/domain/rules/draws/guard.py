@@ -114,9 +114,11 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
     # `held_mailboxes` counts the mailboxes reserved for entries whose corrected address is unconfirmed.
     if fact.reason == ADDRESS_CORRECTED and event.counters.held_mailboxes >= limits.DRAW_CORRECTIONS_MAX:
         return f"{limits.DRAW_CORRECTIONS_MAX} corrected addresses are not confirmed yet"
+    if context.by_registrant:
+        return None
     # The organizer must not favour an entrant with a ticket type that is hidden, needs an access code
     # (`event.locked`) or is not on sale.
-    for key in () if context.by_registrant else _ticket_types(context, after):
+    for key in _ticket_types(context, after):
         ticket_type = event.event.spec.ticket_type(key)
         if ticket_type is None or key in _ticket_types(context, before):
             continue

@@ -114,6 +114,5 @@ def _verification_refusal(
 def _has_other_entry(context: Context, mailbox: str, registration: Registration) -> bool:
     if registration.entry and registration.entry.mailbox == mailbox:
         return False
-    return mailbox in context.event_state.entries.mailboxes or context.event_state.counters.holds_mailbox(
-        mailbox
-    )
+    event = context.event_state
+    return mailbox in event.entries.mailboxes or event.counters.holds_mailbox(mailbox)

@@ -1,7 +1,8 @@
-"""Access codes: what a code is valid for, and how often it was used.
+"""Looks up access codes, their discounts and their uses, for the frozen rules versions 1 to 10.
 
-A code is named by its keyed hash, or as `BATCH/NUMBER` if it belongs to a batch of single-use codes. Uses of
-a batch are bits, 48 to a number, because the counters are written with every registration.
+A code is named by its keyed hash, or as `BATCH/NUMBER` if it belongs to a batch of single-use codes. A
+batch's uses are stored as a bitmap, 48 bits per counter, because the counters are written with every
+registration.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.values import replace
 
-_BITS: Final = 48
+_BITS_PER_COUNTER: Final = 48
 
 
 def find_code(spec: EventSpec, name: str) -> AccessCode | None:
@@ -42,11 +43,12 @@ def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
     """The price of each ticket and add-on that is asked for, in minor units."""
     code = None if body.access_code is None else find_code(spec, body.access_code)
     addons = [each.ticket_type for each in body.addons or ()]
-    chosen = [*(body.prices or ()), *[None] * (len(body.ticket_types) + len(addons))]
-    found = [spec.ticket_type(key) for key in (*body.ticket_types, *addons)]
+    type_keys = (*body.ticket_types, *addons)
+    chosen_prices = [*(body.prices or ()), *[None] * len(type_keys)]  # None: the buyer chose no price
+    ticket_types = [spec.ticket_type(key) for key in type_keys]
     return [
         price_with(code, ticket_type) if price_minor is None else price_minor
-        for ticket_type, price_minor in zip(found, chosen, strict=False)
+        for ticket_type, price_minor in zip(ticket_types, chosen_prices, strict=False)
         if ticket_type is not None
     ]
 
@@ -56,5 +58,5 @@ def times_used(uses: Mapping[str, int], name: str) -> int:
     key, slash, number = name.partition("/")
     if not slash:
         return uses.get(name, 0)
-    word, bit = divmod(int(number), _BITS)
+    word, bit = divmod(int(number), _BITS_PER_COUNTER)
     return uses.get(f"{key}/{word}", 0) >> bit & 1

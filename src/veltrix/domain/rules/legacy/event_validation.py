@@ -1,7 +1,7 @@
-"""Validates an event's specification, and changes of it.
+"""Validates an event's specification and its changes, under the frozen rules versions 1 to 10.
 
-Each fault names the field and the problem. Registration validates first, to report
-all faults at once; the decider validates again, because only it knows the current state.
+The steps in `steps/events.py` call this when they decide a command, and record the first fault. Each fault
+names the field and the problem.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from veltrix.domain.rules.legacy.refunds import check_steps
 
 
 class Fault(NamedTuple):
-    """What is wrong with a field. `code` names the words in `faults.toml`, which also say what to do."""
+    """What is wrong with a field. `code` is the key of the message in `faults.toml`."""
 
     field: str
     code: str
@@ -40,13 +40,13 @@ class Fault(NamedTuple):
 
 
 _KEY = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
-_TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
-_LOCAL = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
+_LANGUAGE_TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
+_LOCAL_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
 _CLOCK = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d", re.ASCII)
 _CURRENCY = re.compile(r"[A-Z]{3}")
-# Names of the zone database that are no place: the machine's own zone, and clocks that count leap seconds.
-_NO_PLACE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
-_OF_THE_MACHINE = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
+# Names in the zone database that are not places: the machine's own zone, and clocks that count leap seconds.
+_PSEUDO_ZONE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
+_RESOURCE_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
 _INSTANT_MAX_MS = 253_402_300_799_999
 """The end of the year 9999: what ISO 8601 and RFC 3339 can write."""
 
@@ -68,7 +68,7 @@ def check_spec(spec: EventSpec) -> list[Fault]:
 
 
 def check_change(old: EventSpec, new: EventSpec, *, published: bool) -> list[Fault]:
-    """Everything that forbids changing `old` into `new`; a published event keeps what people hold."""
+    """Return the faults of changing `old` into `new`. A published event must keep its pools and types."""
     faults = check_spec(new)
     if new.form.version < old.form.version:
         faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
@@ -107,7 +107,7 @@ def _check_text(name: str, text: Text, most: int) -> Iterator[Fault]:
     if text.default not in text.values:
         yield Fault(f"{name}.default", "default_no_text", {"given": text.default})
     for tag, value in text.values.items():
-        if not _TAG.fullmatch(tag):
+        if not _LANGUAGE_TAG.fullmatch(tag):
             yield Fault(f"{name}.values", "language_tag", {"given": tag})
         if not value.strip():
             yield Fault(f"{name}.values.{tag}", "blank_text")
@@ -124,24 +124,24 @@ def _check_identity(spec: EventSpec) -> Iterator[Fault]:
     if spec.venue is not None:
         yield from _check_text("venue", spec.venue, limits.TEXT_MAX_CHARS)
     for tag in spec.languages:
-        if not _TAG.fullmatch(tag):
+        if not _LANGUAGE_TAG.fullmatch(tag):
             yield Fault("languages", "language_tag", {"given": tag})
 
 
 def _check_times(spec: EventSpec) -> Iterator[Fault]:
     try:
-        if _NO_PLACE.match(spec.time_zone):
+        if _PSEUDO_ZONE.match(spec.time_zone):
             raise ValueError(spec.time_zone)
         ZoneInfo(spec.time_zone)
     except (ValueError, OSError, KeyError) as error:
-        if isinstance(error, OSError) and error.errno in _OF_THE_MACHINE:
+        if isinstance(error, OSError) and error.errno in _RESOURCE_ERRNOS:
             raise  # the zone may exist
         yield Fault("time_zone", "no_time_zone", {"given": spec.time_zone})
         return
     instants: dict[str, int] = {}
     for name, local in (("starts_local", spec.starts_local), ("ends_local", spec.ends_local)):
         try:
-            if not _LOCAL.fullmatch(local):
+            if not _LOCAL_TIME.fullmatch(local):
                 raise ValueError(local)
             instants[name] = instant_ms(local, spec.time_zone)
         except (ValueError, OverflowError):

@@ -1,7 +1,6 @@
-"""What is on an invoice, and its arithmetic. Amounts are whole minor units, whatever the currency.
+"""Computes the lines of an invoice under the frozen rules versions 7 to 10, for `steps/invoices.py`.
 
-The price that people saw stays, with the tax in it. Tax is computed once for each rate, from the sum, and the
-lines share the odd cents.
+Prices include tax, and amounts are in minor units. A line marked `kept` charges a cancellation fee.
 """
 
 from __future__ import annotations
@@ -25,14 +24,13 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.values import replace
 
 KEPT_IN_PART: Final = 8
-"""The rules version from which on the invoice of a cancelled event keeps what was paid of it, also if that
-was only a part."""
+"""The first rules version in which a cancelled event's invoice keeps charging a partial payment."""
 
 SAYS_UNDECIDED: Final = 9
-"""The rules version from which on a line says if nobody has decided yet to keep its amount."""
+"""The first rules version that marks a line whose fee the organizer has not decided yet."""
 
 KEPT_IS_WORTHLESS: Final = 9
-"""The rules version from which on a donor gets nothing for what is kept of a ticket's price."""
+"""The first rules version in which a cancellation fee counts as no benefit to a donor."""
 
 
 def total_of(lines: Iterable[InvoiceLine]) -> int:
@@ -41,7 +39,7 @@ def total_of(lines: Iterable[InvoiceLine]) -> int:
 
 
 def open_invoice(registration: Registration) -> Invoice | None:
-    """The invoice that holds: the last one, unless it is cancelled."""
+    """Return the valid invoice: the last one, unless it is a cancellation."""
     last = registration.invoices[-1] if registration.invoices else None
     return None if last is None or last.cancels else last
 
@@ -51,29 +49,29 @@ def payload_of(registration: Registration) -> EncryptedPayload:
     return next(each.payload for each in reversed(registration.invoices or ()) if each.payload is not UNSET)
 
 
-def other_lines(invoice: Invoice, found: Registration) -> tuple[InvoiceLine, ...]:
+def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLine, ...]:
     """The lines of other dates than that of the registration which has the invoice."""
-    own = {ticket.number for ticket in found.items}
+    own = {ticket.number for ticket in registration.items}
     return tuple(line for line in invoice.lines if line.ticket_numbers[0] not in own)
 
 
-def is_shared(found: Registration) -> bool:
-    """Whether the invoice that holds has lines of other dates."""
-    holds = open_invoice(found)
-    return holds is not None and bool(other_lines(holds, found))
+def is_shared(registration: Registration) -> bool:
+    """Whether the valid invoice has lines of other dates."""
+    invoice = open_invoice(registration)
+    return invoice is not None and bool(other_lines(invoice, registration))
 
 
-def was_shared(found: Registration) -> bool:
+def was_shared(registration: Registration) -> bool:
     """Whether an invoice for several dates was cancelled without a new one, as they were all given back."""
-    last = found.invoices[-1] if found.invoices else None
-    if last is None or not last.cancels or found.status is not RegistrationStatus.CANCELLED:
+    last = registration.invoices[-1] if registration.invoices else None
+    if last is None or not last.cancels or registration.status is not RegistrationStatus.CANCELLED:
         return False
-    return bool(other_lines(last, found))
+    return bool(other_lines(last, registration))
 
 
-def passed_tickets(found: Registration) -> list[int]:
+def passed_tickets(registration: Registration) -> list[int]:
     """The tickets that were passed on, whose lines are corrected by the registrations that they became."""
-    return [ticket.number for ticket in found.items if ticket.passed_on is True]
+    return [ticket.number for ticket in registration.items if ticket.passed_on is True]
 
 
 def without_tickets(lines: Iterable[InvoiceLine], ticket_numbers: Collection[int]) -> tuple[InvoiceLine, ...]:
@@ -91,56 +89,56 @@ def without_tickets(lines: Iterable[InvoiceLine], ticket_numbers: Collection[int
 
 
 def invoice_lines(
-    event: Event, found: Registration, language: str, rules_version: int
+    event: Event, registration: Registration, language: str, rules_version: int
 ) -> tuple[InvoiceLine, ...]:
-    """What a registration has to pay for, by line: its places, and what was kept of the price of others.
+    """Return the lines that a registration is charged: its places and its cancellation fees.
 
-    A ticket that was passed on stays on the invoice that it is on. For an event that is cancelled, nobody has
-    to pay: what is on an invoice and was paid counts until it is given back.
+    A transferred ticket stays on its original invoice. For a cancelled event, only what was invoiced and paid
+    is charged, until it is refunded.
     """
-    single, known = list[InvoiceLine](), open_invoice(found)
+    ticket_lines, valid_invoice = list[InvoiceLine](), open_invoice(registration)
     takes_place = event.status is not EventStatus.CANCELLED
     in_part = rules_version >= KEPT_IN_PART and not takes_place
-    for ticket in found.items:
-        if ticket.passed_on is True and known is not None:
-            single += [
+    for ticket in registration.items:
+        if ticket.passed_on is True and valid_invoice is not None:
+            ticket_lines += [
                 replace(line, ticket_numbers=(ticket.number,))
-                for line in known.lines
+                for line in valid_invoice.lines
                 if ticket.number in line.ticket_numbers
             ]
-    for ticket, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
-        kept = not ticket.has_place or found.status not in SEATED or in_part
-        undecided = kept and ticket.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
-        worthless = kept and rules_version >= KEPT_IS_WORTHLESS
+    for ticket, price_minor in _charged(registration, takes_place=takes_place, in_part=in_part):
+        is_fee = not ticket.has_place or registration.status not in SEATED or in_part
+        undecided = is_fee and ticket.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
+        worthless = is_fee and rules_version >= KEPT_IS_WORTHLESS
         for line in _parts(event.spec, ticket, price_minor, language):
             worth_minor = 0 if worthless and line.worth_minor else line.worth_minor
-            single.append(
-                replace(line, worth_minor=worth_minor, kept=kept or UNSET, undecided=undecided or UNSET)
+            ticket_lines.append(
+                replace(line, worth_minor=worth_minor, kept=is_fee or UNSET, undecided=undecided or UNSET)
             )
     lines: dict[InvoiceLine, list[int]] = {}
-    for line in single:
+    for line in ticket_lines:
         lines.setdefault(replace(line, ticket_numbers=()), []).extend(line.ticket_numbers)
     return tuple(
         replace(line, ticket_numbers=tuple(sorted(ticket_numbers))) for line, ticket_numbers in lines.items()
     )
 
 
-def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Ticket, int]]:
+def _charged(registration: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Ticket, int]]:
     """The tickets that cost something or are free, each with what is charged for it.
 
     Of places that were given back, that is what is kept. While nobody has decided that, see `_undecided`.
     """
-    if found.status is RegistrationStatus.WAITLISTED:
+    if registration.status is RegistrationStatus.WAITLISTED:
         return []
-    own = [ticket for ticket in found.items if ticket.passed_on is not True]
-    seated = takes_place and found.status in SEATED
+    own = [ticket for ticket in registration.items if ticket.passed_on is not True]
+    seated = takes_place and registration.status in SEATED
     charged = {
         ticket.number: ticket.price_minor if ticket.kept_minor is UNSET else ticket.kept_minor
         for ticket in own
         if ticket.kept_minor is not UNSET or (seated and ticket.has_place)
     }
     lost = [ticket for ticket in own if ticket.number not in charged]
-    charged |= _undecided(found, lost, sum(charged.values()), in_part=in_part)
+    charged |= _undecided(registration, lost, sum(charged.values()), in_part=in_part)
     return [
         (ticket, charged[ticket.number])
         for ticket in own
@@ -149,16 +147,15 @@ def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[t
 
 
 def _undecided(
-    found: Registration, lost: Sequence[Ticket], others_minor: int, *, in_part: bool
+    registration: Registration, lost: Sequence[Ticket], others_minor: int, *, in_part: bool
 ) -> dict[int, int]:
-    """What is still charged for places that were sold and lost, while nobody has decided what goes back: what
-    is on the invoice that holds, as long as its money is there. The last ones come first.
+    """Return the charge by ticket number for `lost` tickets whose refund is undecided.
 
-    Other money is for no place: it came too late, or was not enough. There is no invoice for it. If the event
-    is cancelled, what was paid counts `in_part`: the places were not lost because of it.
+    Each is charged as on the valid invoice, as far as the money is still there, last ticket first. Money that
+    came late or was not enough is not invoiced, unless `in_part` is set because the event is cancelled.
     """
-    invoice = open_invoice(found)
-    if invoice is None or found.payment is UNSET:
+    invoice = open_invoice(registration)
+    if invoice is None or registration.payment is UNSET:
         return {}
     sold: dict[int, int] = {}
     for ticket in reversed(lost):
@@ -167,8 +164,8 @@ def _undecided(
             sold[ticket.number] = sum(
                 line.price_minor for line in lines if line.ticket_type == ticket.ticket_type
             )
-    left_minor = found.payment.paid_minor - others_minor
-    returned_minor = sum(each.amount_minor for each in found.payment.returned or ())
+    left_minor = registration.payment.paid_minor - others_minor
+    returned_minor = sum(each.amount_minor for each in registration.payment.returned or ())
     if not in_part and left_minor + returned_minor < sum(sold.values()):
         return {}
     for number, sold_minor in sold.items():
@@ -211,9 +208,12 @@ def _parts(spec: EventSpec, ticket: Ticket, price_minor: int, language: str) -> 
 
 def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
-    usual_minor, prices, sum_minor, before_minor = ticket_type.price_minor, list[int](), 0, 0
+    usual_minor = ticket_type.price_minor
+    prices: list[int] = []
+    sum_minor = before_minor = 0
     for part in ticket_type.tax_parts:
         sum_minor += part.price_minor
+        # Scale the running total and round half up, so that rounding errors do not accumulate.
         upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
         prices.append(upto_minor - before_minor)
         before_minor = upto_minor
@@ -226,10 +226,9 @@ def says_the_same(lines: Iterable[InvoiceLine], others: Iterable[InvoiceLine]) -
 
 
 def _by_ticket(lines: Iterable[InvoiceLine]) -> dict[tuple[int, str], int]:
-    found: dict[tuple[int, str], int] = {}
+    prices: dict[tuple[int, str], int] = {}
     for line in lines:
         for ticket_number in line.ticket_numbers:
-            found[ticket_number, line.ticket_type] = (
-                found.get((ticket_number, line.ticket_type), 0) + line.price_minor
-            )
-    return found
+            key = ticket_number, line.ticket_type
+            prices[key] = prices.get(key, 0) + line.price_minor
+    return prices

@@ -1,4 +1,7 @@
-"""The limits of rules versions 1 to 10, with the values that they were released with."""
+"""The limits of rules versions 1 to 10, frozen at their released values so that old logs replay unchanged.
+
+`domain/limits.py` has the current limits and explains them.
+"""
 
 from __future__ import annotations
 

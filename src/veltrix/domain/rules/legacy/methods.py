@@ -1,4 +1,8 @@
-"""The methods of the shared data classes that compute money or read a limit, as versions 1 to 10 had them."""
+"""Frozen copies of the data classes' methods that compute money or read a limit.
+
+Rules versions 1 to 10 call these functions instead of the current methods, so that a change to a data class
+cannot change the replay of an old log.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +35,7 @@ _HOUR_MS: Final = 3_600_000
 
 
 def total_minor(registration: Registration) -> int:
+    """Return what the registration costs: its places and its cancellation fees."""
     seated = registration.status in SEATED
     return sum(
         ticket.kept_minor if ticket.kept_minor is not UNSET else ticket.price_minor
@@ -40,6 +45,7 @@ def total_minor(registration: Registration) -> int:
 
 
 def kept_minor(registration: Registration) -> int:
+    """Return the sum of the cancellation fees."""
     return sum(ticket.kept_minor for ticket in registration.items if ticket.kept_minor is not UNSET)
 
 
@@ -57,6 +63,7 @@ def is_test_mode(registration: Registration) -> bool:
 
 
 def passed_on(payment: Payment, paid_minor: int, money: tuple[Money, ...]) -> Payment:
+    """Return the payment of the registration that a transferred ticket becomes."""
     return Payment(
         payment.method,
         paid_minor,
@@ -81,6 +88,7 @@ def may_cost(ticket_type: TicketType) -> bool:
 
 
 def applied(discount: Discount, price_minor: int) -> int:
+    """Return the discounted price. A percentage is in basis points, and the discount is rounded half up."""
     if discount.kind is DiscountKind.PERCENT:
         return price_minor - (price_minor * discount.value + 5_000) // 10_000
     if discount.kind is DiscountKind.AMOUNT:
@@ -89,6 +97,7 @@ def applied(discount: Discount, price_minor: int) -> int:
 
 
 def offered(transfer: BankTransfer, now_ms: int, starts_ms: int) -> bool:
+    """Whether payment by bank transfer is still offered."""
     return not transfer.ends_days or now_ms < starts_ms - transfer.ends_days * limits.DAY_MS
 
 
@@ -98,6 +107,7 @@ def due_ms(transfer: BankTransfer, since_ms: int, starts_ms: int) -> int:
 
 
 def returning_ends_ms(spec: EventSpec) -> int | None:
+    """Return when buyers can no longer cancel, or None if there is no deadline."""
     return None if spec.returning_until is None else spec.planned_start_ms() - spec.returning_until * _HOUR_MS
 
 
@@ -107,6 +117,7 @@ def may_return(spec: EventSpec, now_ms: int) -> bool:
 
 
 def remind_ms(event: Event) -> int | None:
+    """Return when the next reminder is due, or None if there is none."""
     if event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return None
     reminders = limits.REMINDERS_DEFAULT_H if event.spec.reminders is None else event.spec.reminders

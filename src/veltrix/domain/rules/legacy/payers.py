@@ -1,7 +1,7 @@
-"""Which payment paid for which ticket, so that money goes back to whoever paid for what is given back.
+"""Tracks which payment paid for which ticket, so that a refund goes to the right payer (rules version 10).
 
-Each payment keeps its part of what its tickets still cost, and the rest of it goes back. So a payment's share
-does not change when another one is refunded, and they can be refunded side by side.
+Each payment retains its part of what its tickets still cost, and the rest of it is refunded. A payment's
+share therefore does not change when another payment is refunded, so refunds can run concurrently.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from veltrix.domain.rules.legacy.refunds import part_minor
 from veltrix.domain.values import replace
 
 PAYERS_KNOWN: Final = 10
-"""The rules version from which on tickets know what paid for them."""
+"""The first rules version that records on each ticket which payments paid for it."""
 
 
 class _Purse:
@@ -27,7 +27,7 @@ class _Purse:
         self._money = list(payment.money or ())
 
     def take(self, parts: Iterable[Money]) -> list[Money]:
-        """Take these parts from the payments that they name, as far as those have so much."""
+        """Deduct each part from the payment with its source and reference, up to that payment's balance."""
         taken: list[Money] = []
         for part in parts:
             wanted_minor = part.amount_minor
@@ -46,69 +46,74 @@ class _Purse:
 
 
 def sum_minor(money: Iterable[Money]) -> int:
-    """What this money comes to."""
+    """Return the sum of the amounts."""
     return sum(each.amount_minor for each in money)
 
 
 def first_of(money: Iterable[Money], amount_minor: int) -> tuple[Money, ...]:
-    """The first of these parts, up to this amount."""
-    kept: list[Money] = []
+    """Return the leading entries that add up to at most `amount_minor`, cutting the last one to fit."""
+    leading: list[Money] = []
     for each in money:
         minor = min(each.amount_minor, amount_minor)
         if minor > 0:
-            kept.append(replace(each, amount_minor=minor))
+            leading.append(replace(each, amount_minor=minor))
             amount_minor -= minor
-    return tuple(kept)
+    return tuple(leading)
 
 
 def paid_for(ticket: Ticket) -> tuple[Money, ...]:
-    """What paid for a ticket's present price. If it became cheaper, the last payment is not needed."""
+    """Return the payments that cover the ticket's current price. After a price cut, the last are dropped."""
     return first_of(ticket.paid_by or (), ticket.price_minor)
 
 
 def without_parts(payment: Payment, parts: Iterable[Money]) -> tuple[Payment, list[Money]]:
-    """The payment less these parts, and those that it had."""
+    """Deduct `parts` from the payment. Return the reduced payment and what could be deducted."""
     purse = _Purse(payment)
     taken = purse.take(parts)
     if not taken:
         return payment, taken
-    return replace(
-        payment, paid_minor=payment.paid_minor - sum_minor(taken), money=purse.left or UNSET
-    ), taken
+    reduced = replace(payment, paid_minor=payment.paid_minor - sum_minor(taken), money=purse.left or UNSET)
+    return reduced, taken
 
 
-def with_payer(found: Registration, arrived: Money) -> tuple[Ticket, ...]:
-    """The tickets once this money has arrived for them. It pays for what was not paid, held add-ons last."""
-    before = found.payment if found.payment is not UNSET else None
-    tickets = list(found.items)
-    places = [at for at, ticket in enumerate(tickets) if ticket.has_place and ticket.kept_minor is UNSET]
-    places.sort(key=lambda at: tickets[at].held_until_ms is not None)
-    known: dict[int, list[Money]] = {at: [] for at in places}
-    # Nobody knows what this paid for, such as the money for a ticket that was given back. It came first.
-    other_minor = 0
+def with_payer(registration: Registration, arrived: Money) -> tuple[Ticket, ...]:
+    """Return the tickets with `arrived` added to the `paid_by` of the unpaid ones, held add-ons last."""
+    before = registration.payment if registration.payment is not UNSET else None
+    tickets = list(registration.items)
+    payable_indexes = [
+        index for index, ticket in enumerate(tickets) if ticket.has_place and ticket.kept_minor is UNSET
+    ]
+    payable_indexes.sort(key=lambda index: tickets[index].held_until_ms is not None)
+    payers_by_index: dict[int, list[Money]] = {index: [] for index in payable_indexes}
+    # Earlier money that is assigned to no ticket, such as that of a cancelled one. It is used up first.
+    unassigned_minor = 0
     if before is not None:
         purse = _Purse(before)
         for ticket in tickets:
-            purse.take(_kept_of(ticket, ticket.kept_minor or 0))
-        known = {at: purse.take(paid_for(tickets[at])) for at in places}
-        other_minor = max(
-            0, before.paid_minor - methods.kept_minor(found) - sum(map(sum_minor, known.values()))
+            purse.take(_retained_shares(ticket, ticket.kept_minor or 0))
+        payers_by_index = {index: purse.take(paid_for(tickets[index])) for index in payable_indexes}
+        unassigned_minor = max(
+            0,
+            before.paid_minor
+            - methods.kept_minor(registration)
+            - sum(map(sum_minor, payers_by_index.values())),
         )
     left_minor = arrived.amount_minor
-    for at, parts in known.items():
-        open_minor = tickets[at].price_minor - sum_minor(parts)
-        minor = min(left_minor, max(0, open_minor - other_minor))
-        other_minor, left_minor = max(0, other_minor - open_minor), left_minor - minor
-        paid_by = (*parts, replace(arrived, amount_minor=minor))
+    for index, parts in payers_by_index.items():
+        unpaid_minor = tickets[index].price_minor - sum_minor(parts)
+        assigned_minor = min(left_minor, max(0, unpaid_minor - unassigned_minor))
+        unassigned_minor = max(0, unassigned_minor - unpaid_minor)
+        left_minor -= assigned_minor
+        paid_by = (*parts, replace(arrived, amount_minor=assigned_minor))
         named = tuple(
             Money(each.source, each.amount_minor, each.reference) for each in paid_by if each.amount_minor
         )
-        tickets[at] = replace(tickets[at], paid_by=named or UNSET)
+        tickets[index] = replace(tickets[index], paid_by=named or UNSET)
     return tuple(tickets)
 
 
-def _kept_of(ticket: Ticket, cost_minor: int) -> Iterator[Money]:
-    """What each payment for a ticket bears of what it still costs: all lose the same percentage."""
+def _retained_shares(ticket: Ticket, cost_minor: int) -> Iterator[Money]:
+    """Yield each payment's share of what the ticket still costs. All shares shrink by the same percentage."""
     paid_minor = kept_minor = 0
     lost_minor = max(0, ticket.price_minor - cost_minor)
     for each in paid_for(ticket):
@@ -118,56 +123,61 @@ def _kept_of(ticket: Ticket, cost_minor: int) -> Iterator[Money]:
         yield replace(each, amount_minor=max(0, kept_minor - before_minor))
 
 
-def follows_tickets(found: Registration) -> bool:
-    """Whether money goes back to what paid for each ticket. Somebody who paid everything themselves, and not
-    all of it online, gets their online payments back first: that needs no organizer.
+def follows_tickets(registration: Registration) -> bool:
+    """Whether refunds go to the payments that paid for each ticket.
+
+    They do not if a single payer used offline methods too. That payer's online payments are refunded first,
+    because the organizer need not act for those.
     """
-    money = () if found.payment is UNSET else found.payment.money or ()
+    money = () if registration.payment is UNSET else registration.payment.money or ()
     only_online = all(each.source is MoneySource.PROVIDER for each in money)
     several_payers = len({bool(each.of_giver) for each in money}) > 1
-    return (only_online or several_payers) and any(ticket.paid_by for ticket in found.items)
+    return (only_online or several_payers) and any(ticket.paid_by for ticket in registration.items)
 
 
-def shares(found: Registration, costs: Sequence[int]) -> tuple[Money, ...]:
-    """What goes back of each payment if the tickets cost so much, in minor units.
+def shares(registration: Registration, costs: Sequence[int]) -> tuple[Money, ...]:
+    """Return the refundable part of each payment, given what each item costs in minor units.
 
-    Where it is not known what paid for a ticket, online payments go back first, and of those the newest. For
-    a ticket that is given back, those of whoever passed it on come before it.
+    If a ticket's payer is unknown, online payments are refunded first, the newest first. For a cancelled
+    ticket, the money of its former holder precedes that of its current holder.
     """
-    payment = found.payment
+    payment = registration.payment
     if payment is UNSET or payment.paid_minor <= sum(costs):
         return ()
-    purse, tickets = _Purse(payment), list(zip(found.items, costs, strict=True))
-    for ticket, cost_minor in tickets if follows_tickets(found) else ():
-        purse.take(_kept_of(ticket, cost_minor))
-    of_ticket = any(
+    purse, tickets = _Purse(payment), list(zip(registration.items, costs, strict=True))
+    if follows_tickets(registration):
+        for ticket, cost_minor in tickets:
+            purse.take(_retained_shares(ticket, cost_minor))
+    refunds_a_ticket = any(
         ticket.addon is UNSET and ticket.passed_on is UNSET and cost_minor < ticket.price_minor
         for ticket, cost_minor in tickets
     )
 
-    def turn(each: Money) -> tuple[bool, bool, bool]:
+    def refund_order(each: Money) -> tuple[bool, bool, bool]:
         by_transfer = methods.returns_by_transfer(payment, each.source)
-        return each.source is not MoneySource.PROVIDER, by_transfer, not (of_ticket and each.of_giver)
+        return each.source is not MoneySource.PROVIDER, by_transfer, not (refunds_a_ticket and each.of_giver)
 
     newest_first = reversed(purse.left)
-    return first_of(sorted(newest_first, key=turn), payment.paid_minor - sum(costs))
+    return first_of(sorted(newest_first, key=refund_order), payment.paid_minor - sum(costs))
 
 
-def going_back(found: Registration) -> tuple[Money, ...]:
-    """Whose money a registration has beyond its total, also if the organizer may still keep it."""
-    seated = found.status in SEATED
-    costs = [
-        ticket.kept_minor
-        if ticket.kept_minor is not UNSET
-        else ticket.price_minor * (seated and ticket.has_place)
-        for ticket in found.items
-    ]
-    return shares(found, costs)
+def going_back(registration: Registration) -> tuple[Money, ...]:
+    """Return the money beyond the registration's total, by payment, even if the organizer may keep it."""
+    seated = registration.status in SEATED
+    costs = []
+    for ticket in registration.items:
+        if ticket.kept_minor is not UNSET:
+            costs.append(ticket.kept_minor)
+        elif seated and ticket.has_place:
+            costs.append(ticket.price_minor)
+        else:
+            costs.append(0)
+    return shares(registration, costs)
 
 
-def is_owed_by_organizer(found: Registration) -> bool:
-    """Whether more is to go back than what goes back by itself, to online payments."""
-    if found.payment is UNSET:
+def is_owed_by_organizer(registration: Registration) -> bool:
+    """Whether the organizer must refund something manually, beyond the automatic online refunds."""
+    if registration.payment is UNSET:
         return False
-    online_minor = sum_minor(each for each in going_back(found) if each.source is MoneySource.PROVIDER)
-    return found.payment.paid_minor - methods.total_minor(found) > online_minor
+    online_minor = sum_minor(each for each in going_back(registration) if each.source is MoneySource.PROVIDER)
+    return registration.payment.paid_minor - methods.total_minor(registration) > online_minor

@@ -1,7 +1,7 @@
-"""What decisions record about an invalid event, in English.
+"""The English text that a refusal records for an invalid event, under the frozen rules versions 1 to 10.
 
-Logs hold these words, and a replay must record the same, so they never change. People read the words of their
-language instead. Codes that are not here are recorded as they are, so a new fault needs no entry.
+A replay must record the same text, so these texts never change. Users see a translated message instead. A
+code without an entry is recorded as it is.
 """
 
 from __future__ import annotations

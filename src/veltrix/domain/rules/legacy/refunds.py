@@ -1,6 +1,7 @@
-"""What comes back for tickets that are given back.
+"""Refunds and cancellation fees under the frozen rules versions 1 to 10.
 
-People keep what was promised when they registered. What the event promises now counts too, if it is more.
+A buyer gets the refund that was promised at registration, or what the event promises now if that is more. A
+ticket's `kept_minor` is its cancellation fee, and is unset while the fee is undecided.
 """
 
 from __future__ import annotations
@@ -24,17 +25,20 @@ from veltrix.domain.rules.legacy.limits import MINOR_DIGITS
 from veltrix.domain.values import replace
 
 _HOUR_MS: Final = 3_600_000
-_ALL: Final = 100
+_FULL_PERCENT: Final = 100
 PROMISES_KEPT: Final = 8
-"""The rules version from which on the organizer cannot keep what was promised."""
+"""The first rules version in which the organizer cannot retain a promised refund."""
 _COINS: Final = {"MGA": 100}
 _COIN_OF_THOUSANDTHS: Final = 10
 """Payment providers move no smaller amounts of currencies with three digits, nor parts of an ariary."""
 
 
 def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
-    """What the event promises to whoever registers now, the earliest time first. After the time until which
-    tickets can be given back, nothing comes back. `lead_ms`: see `Payment`."""
+    """Return the refund deadlines that a buyer is promised now, the earliest first.
+
+    No deadline is later than the end of the cancellation period. `lead_ms` moves all deadlines earlier (see
+    `Payment`).
+    """
     if not spec.returning or not spec.refund_steps:
         return ()
     starts_ms, ends_ms = spec.planned_start_ms(), methods.returning_ends_ms(spec)
@@ -48,62 +52,65 @@ def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...
     return tuple(PromisedRefund(each.until_ms - lead_ms, each.percent) for each in promised)
 
 
-def _promised_now_to(spec: EventSpec, found: Registration) -> tuple[PromisedRefund, ...]:
-    return promised_now(spec, 0 if found.payment is UNSET else found.payment.lead_ms or 0)
+def _promised_now_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
+    return promised_now(spec, 0 if registration.payment is UNSET else registration.payment.lead_ms or 0)
 
 
 def percent_of(promised: tuple[PromisedRefund, ...], now_ms: int) -> int:
-    """How much of the price comes back now."""
+    """Return the percentage of the price that is refunded now."""
     return max((each.percent for each in promised if now_ms < each.until_ms), default=0)
 
 
-def percent_back(spec: EventSpec, found: Registration, now_ms: int) -> int | None:
-    """How much of the price comes back if somebody gives a ticket back now. None if the organizer decides:
-    nothing was promised, and not everything comes back for everybody."""
-    if may_return_moved(spec, found, now_ms):
-        return _ALL
-    present = percent_of(_promised_now_to(spec, found), now_ms)
-    if found.payment is UNSET or found.payment.promised is UNSET:
-        return _ALL if present == _ALL else None
-    return max(present, percent_of(found.payment.promised, now_ms))
+def percent_back(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
+    """Return the percentage that is refunded if the buyer cancels now.
+
+    None means that the organizer decides: the buyer has no promise, and the event offers no full refund.
+    """
+    if may_return_moved(spec, registration, now_ms):
+        return _FULL_PERCENT
+    present = percent_of(_promised_now_to(spec, registration), now_ms)
+    if registration.payment is UNSET or registration.payment.promised is UNSET:
+        return _FULL_PERCENT if present == _FULL_PERCENT else None
+    return max(present, percent_of(registration.payment.promised, now_ms))
 
 
-def may_return_moved(spec: EventSpec, found: Registration, now_ms: int) -> bool:
+def may_return_moved(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether somebody registered before the event was moved, and can still have the full price back."""
     offer = spec.full_refund
-    return offer is not None and now_ms < offer.until_ms and bought_ms(found) <= offer.before_ms
+    return offer is not None and now_ms < offer.until_ms and bought_ms(registration) <= offer.before_ms
 
 
-def bought_ms(found: Registration) -> int:
+def bought_ms(registration: Registration) -> int:
     """When somebody registered for these places, also if they were passed on since."""
-    since_ms = UNSET if found.payment is UNSET else found.payment.bought_ms
-    return found.decided_ms if since_ms is UNSET else since_ms
+    since_ms = UNSET if registration.payment is UNSET else registration.payment.bought_ms
+    return registration.decided_ms if since_ms is UNSET else since_ms
 
 
-def may_return(spec: EventSpec, found: Registration, now_ms: int) -> bool:
+def may_return(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether attendees may give confirmed tickets back: the event allows it, or something was promised."""
-    return methods.may_return(spec, now_ms) or bool(percent_back(spec, found, now_ms))
+    return methods.may_return(spec, now_ms) or bool(percent_back(spec, registration, now_ms))
 
 
 def set_kept(
     spec: EventSpec, before: Registration, after: Registration, numbers: Set[int], now_ms: int
 ) -> None:
-    """Decide what the organizer keeps of the tickets with these numbers, which are given back, unless the
-    organizer is to decide it later. Nothing more is owed for them.
+    """Set the cancellation fee of the tickets with these numbers, which the buyer cancels.
+
+    The fee never exceeds what was paid. Does nothing if the organizer is to decide later.
     """
     percent = percent_back(spec, before, now_ms)
     if percent is None or after.payment is UNSET:
         return
     left_minor = max(0, after.payment.paid_minor - methods.total_minor(after))
     tickets = list(after.items)
-    for index, (had, ticket) in enumerate(zip(before.items, after.items, strict=True)):
+    for index, (original, ticket) in enumerate(zip(before.items, after.items, strict=True)):
         if ticket.number not in numbers or not ticket.price_minor:
             continue
-        had_place = before.status is RegistrationStatus.CONFIRMED and had.has_place
+        had_place = before.status is RegistrationStatus.CONFIRMED and original.has_place
         kept_minor = 0
-        if had_place and had.held_until_ms is None:
-            back_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
-            kept_minor = min(left_minor, ticket.price_minor - back_minor)
+        if had_place and original.held_until_ms is None:
+            refunded_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
+            kept_minor = min(left_minor, ticket.price_minor - refunded_minor)
         tickets[index] = replace(ticket, kept_minor=kept_minor)
         left_minor -= kept_minor
     after.items = tuple(tickets)
@@ -112,8 +119,9 @@ def set_kept(
 def set_promised(
     spec: EventSpec, before: Registration, after: Registration, numbers: Set[int], now_ms: int
 ) -> None:
-    """Let go back what somebody would get for giving back the tickets with these numbers, which the organizer
-    cancels. The organizer decides about the rest, and about tickets that were used.
+    """Promise the buyer's usual refund for the tickets with these numbers, which the organizer cancels.
+
+    The organizer decides later about the rest of the price, and about tickets that were checked in.
     """
     percent = percent_back(spec, before, now_ms)
     if not percent or before.payment is UNSET or not before.payment.paid_minor:
@@ -131,39 +139,45 @@ def set_promised(
     after.items = tuple(tickets)
 
 
-def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Ticket, ...]:
-    """The tickets after the organizer has decided that everything goes back for places that it does not have;
-    for all of them if the event is `cancelled`. What was decided before stays. Before rules version 8, nobody
-    decided about `late` money, which came after the time to pay.
+def with_money_returned(
+    registration: Registration, *, cancelled: bool, late: bool = True
+) -> tuple[Ticket, ...]:
+    """Return the tickets after the organizer has waived all undecided fees.
+
+    This covers inactive tickets, or all tickets if the event is `cancelled`. `late` includes money that
+    arrived after the hold expired, as rules do since version 8.
     """
-    everything = cancelled or _is_gone(found, late=late)
+    everything = cancelled or _has_ended(registration, late=late)
     return tuple(
         replace(ticket, kept_minor=0)
         if (everything or not ticket.active) and _is_undecided(ticket)
         else ticket
-        for ticket in found.items
+        for ticket in registration.items
     )
 
 
-def _is_gone(found: Registration, *, late: bool) -> bool:
-    """Whether a registration has none of its places any more, and somebody decides about its money. What was
-    paid online too late goes back by itself."""
-    if found.status is RegistrationStatus.EXPIRED and late and found.payment is not UNSET:
-        return all(each.source is not MoneySource.PROVIDER for each in found.payment.money or ())
-    return found.status is RegistrationStatus.CANCELLED
+def _has_ended(registration: Registration, *, late: bool) -> bool:
+    """Whether the registration has ended and the organizer decides about its money.
+
+    An online payment that arrived too late is refunded automatically instead.
+    """
+    if registration.status is RegistrationStatus.EXPIRED and late and registration.payment is not UNSET:
+        return all(each.source is not MoneySource.PROVIDER for each in registration.payment.money or ())
+    return registration.status is RegistrationStatus.CANCELLED
 
 
 def with_rest_kept(
-    found: Registration, promised: int | None = None, *, late: bool = True
+    registration: Registration, promised: int | None = None, *, late: bool = True
 ) -> tuple[Ticket, ...]:
-    """The tickets after the organizer has decided to keep what is left of places that were lost or given
-    back, the last ones first. What was decided before stays. So much of the price was `promised`, and goes
-    back, unless a ticket has its own promise; with None, no promise counts. `late`: as before.
+    """Return the tickets after the organizer has retained the remaining money as fees, last ticket first.
+
+    Decided fees stay. `promised` is the percentage that must be refunded, unless a ticket has its own
+    promise; None ignores all promises. For `late`, see `with_money_returned`.
     """
-    tickets = list(found.items)
-    paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-    left_minor = max(0, paid_minor - methods.total_minor(found))
-    is_gone = _is_gone(found, late=late)
+    tickets = list(registration.items)
+    paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
+    left_minor = max(0, paid_minor - methods.total_minor(registration))
+    is_gone = _has_ended(registration, late=late)
     for index in range(len(tickets) - 1, -1, -1):
         ticket = tickets[index]
         if left_minor and (is_gone or not ticket.active) and _is_undecided(ticket):
@@ -179,21 +193,21 @@ def with_rest_kept(
     return tuple(tickets)
 
 
-def promised_for_gone(spec: EventSpec, found: Registration) -> int:
+def promised_for_gone(spec: EventSpec, registration: Registration) -> int:
     """How much of the price, in percent, somebody could have had back when their last tickets were cancelled.
     An offer that was made afterwards is not for them."""
-    if found.status is RegistrationStatus.EXPIRED:  # they had no ticket
+    if registration.status is RegistrationStatus.EXPIRED:  # they had no ticket
         return 0
     offer = spec.full_refund
-    if offer is not None and found.changed_ms < offer.before_ms:
+    if offer is not None and registration.changed_ms < offer.before_ms:
         spec = replace(spec, full_refund=None)
-    return percent_back(spec, found, found.changed_ms) or 0
+    return percent_back(spec, registration, registration.changed_ms) or 0
 
 
-def with_less_to_pay(found: Registration, percent: int) -> tuple[Ticket, ...]:
-    """The tickets after such a part of the price of confirmed places was taken off. They stay valid."""
-    if found.status is not RegistrationStatus.CONFIRMED:
-        return found.items
+def with_less_to_pay(registration: Registration, percent: int) -> tuple[Ticket, ...]:
+    """Return the tickets with the price of each confirmed one reduced by `percent`."""
+    if registration.status is not RegistrationStatus.CONFIRMED:
+        return registration.items
     return tuple(
         replace(
             ticket,
@@ -201,13 +215,16 @@ def with_less_to_pay(found: Registration, percent: int) -> tuple[Ticket, ...]:
         )
         if ticket.has_place and ticket.held_until_ms is None and ticket.price_minor
         else ticket
-        for ticket in found.items
+        for ticket in registration.items
     )
 
 
 def _is_undecided(ticket: Ticket) -> bool:
-    """Whether it costs something, and nobody has decided what of it is kept. An add-on that was not paid in
-    time may have its place again, and a ticket that was passed on took its money along."""
+    """Whether the ticket has a price and its fee is still to be decided.
+
+    An expired add-on may regain its place, and a transferred ticket took its money along, so neither has a
+    fee.
+    """
     expired = ticket.addon is not UNSET and ticket.addon.status is AddOnStatus.EXPIRED
     return (
         bool(ticket.price_minor) and ticket.kept_minor is UNSET and not expired and ticket.passed_on is UNSET
@@ -216,7 +233,7 @@ def _is_undecided(ticket: Ticket) -> bool:
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:
     """This part of a price, rounded in the buyer's favour to what can be paid."""
-    return part_minor(price_minor, percent, _ALL, currency)
+    return part_minor(price_minor, percent, _FULL_PERCENT, currency)
 
 
 def coin_minor(currency: str) -> int:
@@ -225,18 +242,18 @@ def coin_minor(currency: str) -> int:
 
 
 def part_minor(price_minor: int, some: int, of: int, currency: str) -> int:
-    """The same for any part."""
+    """Return the fraction `some / of` of a price, rounded up to an amount that providers can move."""
     coin = coin_minor(currency)
     return min(price_minor, -(-price_minor * some // (of * coin)) * coin)
 
 
 def check_steps(spec: EventSpec) -> str | None:
-    """What is wrong with the steps, by the name of its words: the later, the less comes back."""
+    """Return the message key of a fault in the refund steps, or None. Later steps must refund less."""
     if len(spec.refund_steps) > limits.REFUND_STEPS_MAX:
         return "refund_steps_many"
     before = None
     for step in spec.refund_steps:
-        if not 0 <= step.hours <= limits.RETURNING_UNTIL_MAX_H or not 1 <= step.percent <= _ALL:
+        if not 0 <= step.hours <= limits.RETURNING_UNTIL_MAX_H or not 1 <= step.percent <= _FULL_PERCENT:
             return "refund_step"
         if before is not None and (step.hours >= before.hours or step.percent >= before.percent):
             return "refund_steps_order"

@@ -1,4 +1,9 @@
-"""Decides who gets free seats: what fits, who must wait, and who is promoted from the waitlist."""
+"""Decides who gets free seats, who must wait, and who is promoted, under the frozen rules versions 1 to 10.
+
+A party is the tickets of one registration, and its `need` is the number of seats that it wants from each
+pool. The waitlist has one line for each distinct need, whose head is the pair (arrival number, waitlist key)
+of its first party.
+"""
 
 from __future__ import annotations
 
@@ -36,8 +41,8 @@ def fits(event: EventState, need: PoolDemand) -> bool:
     """Whether there are enough free seats for the whole party."""
     pools = event.pools
     for pool, count in need:
-        has = pools[pool]
-        if has.capacity - has.taken < count:  # also if the capacity was lowered below the taken seats
+        counts = pools[pool]
+        if counts.capacity - counts.taken < count:  # also if the capacity was lowered below the taken seats
             return False
     return True
 
@@ -60,11 +65,11 @@ def must_queue(event: EventState, need: PoolDemand) -> bool:
 def must_queue_where_short(
     event: EventState, need: PoolDemand, free: Mapping[str, int] | None = None
 ) -> bool:
-    """Whether a newcomer must go behind somebody who waits for one of the same pools.
+    """Whether a newcomer must queue behind a party that waits for one of the same pools.
 
-    In a strict event that is so if one of the common pools is short for the other one. In any event it is so
-    if the other one is due a seat, which happens when more are due than one decision may promote. `free` has
-    the free seats of each pool, if they are not the event's.
+    With a strict waitlist, it must if a shared pool has too few seats for that party. With any waitlist, it
+    must if that party is due for promotion, which happens when one decision cannot promote all. `free`
+    overrides the event's free seats by pool.
     """
     if not event.waiting.parties or not event.waiting.waits_for(need):
         return False
@@ -74,12 +79,12 @@ def must_queue_where_short(
     strict = waitlist is not None and waitlist.mode is WaitlistMode.STRICT
     pools = {pool for pool, _ in need}
     heads = {other: line[0] for other, line in event.waiting.lines()}
-    alike = [other for other in heads if any(pool in pools for pool, _ in other)]
-    if strict and any(_short(other, pools, free) for other in alike):
+    competing = [other for other in heads if any(pool in pools for pool, _ in other)]
+    if strict and any(_lacks_seats(other, pools, free) for other in competing):
         return True
     return any(
-        has_room(free, other) and not (strict and _ahead(heads, other, heads[other][0], free))
-        for other in alike
+        has_room(free, other) and not (strict and _parties_ahead(heads, other, heads[other][0], free))
+        for other in competing
     )
 
 
@@ -88,7 +93,7 @@ def has_room(free: Mapping[str, int], need: PoolDemand) -> bool:
     return all(free[pool] >= count for pool, count in need)
 
 
-def _short(need: PoolDemand, pools: set[str], free: Mapping[str, int]) -> bool:
+def _lacks_seats(need: PoolDemand, pools: set[str], free: Mapping[str, int]) -> bool:
     """Whether one of these pools has too few seats for this need."""
     return any(free[pool] < count for pool, count in need if pool in pools)
 
@@ -134,11 +139,10 @@ def seated(
 def hold_s(
     event: EventState, registration: Registration, more_minor: int = 0, *, promoted: bool = False
 ) -> int | None:
-    """How long the places of a seated registration are held, if they cost `more_minor` more than now; None if
-    they are its own at once.
+    """Return how long the seats are held if they cost `more_minor` more than now; None to confirm at once.
 
-    Events with payment terms hold what is paid by bank transfer or online, until it is paid. People who are
-    `promoted` from the waitlist have more time to pay online, because they are not there.
+    Events with payment terms hold orders until their bank transfer or online payment arrives. People who are
+    `promoted` from the waitlist get more time to pay online, because they are not at the checkout.
     """
     spec = event.event.spec
     if spec.payment is None:
@@ -215,24 +219,24 @@ def promotions(
     if not fitting:
         return []
     waitlist = event.event.spec.waitlist
-    in_line = not offering and waitlist is not None and waitlist.mode is WaitlistMode.STRICT
+    keeps_strict_order = not offering and waitlist is not None and waitlist.mode is WaitlistMode.STRICT
     free = event.free_seats()
     lines = {need: iter(line) for need, line in event.waiting.lines()}
     heads = {need: next(line) for need, line in lines.items()}
-    short = free if rules_version >= TICKETING else None
+    free_if_checked = free if rules_version >= TICKETING else None
     facts: list[Fact] = []
     latest: dict[str, Registration] = {}
     while len(facts) < most:
         fitting = [need for need in fitting if need in heads and has_room(free, need)]
-        offered = [
+        candidates = [
             (heads[need], need)
             for need in fitting
-            if not (in_line and _ahead(heads, need, heads[need][0], short))
+            if not (keeps_strict_order and _parties_ahead(heads, need, heads[need][0], free_if_checked))
         ]
-        if not offered:
+        if not candidates:
             break
-        (arrival, chosen), need = min(offered)
-        skipped = _skipped(_ahead(heads, need, arrival, short), free)
+        (arrival, waitlist_key), need = min(candidates)
+        skipped = _skipped(_parties_ahead(heads, need, arrival, free_if_checked), free)
         for pool, count in need:
             free[pool] -= count
         following = next(lines[need], None)
@@ -240,7 +244,7 @@ def promotions(
             del heads[need]
         else:
             heads[need] = following
-        registration, addon = split_key(chosen)
+        registration, addon = split_key(waitlist_key)
         waiting = latest.get(registration) or event.registrations[registration]
         assert waiting is not None, "every waiting registration is loaded"
         kind = FactKind.REGISTRATION_PROMOTED
@@ -257,20 +261,25 @@ def promotions(
     return facts
 
 
-def _ahead(
-    heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, arrival: int, short: Mapping[str, int] | None
+def _parties_ahead(
+    heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, arrival: int, free: Mapping[str, int] | None
 ) -> list[tuple[int, str, PoolDemand]]:
-    """Earlier parties that wait for one of the same pools: the first one of each need.
+    """Return the heads of the lines that arrived earlier and wait for one of the same pools.
 
-    `short` has the free seats of each pool: only parties count for which a common pool has too few.
+    If `free` has the free seats by pool, a line counts only if a shared pool has too few seats for it.
     """
     pools = {pool for pool, _ in need}
-    return [
-        (*head, other)
-        for other, head in heads.items()
-        if head[0] < arrival
-        and (any(pool in pools for pool, _ in other) if short is None else _short(other, pools, short))
-    ]
+    earlier = []
+    for other_need, (other_arrival, waitlist_key) in heads.items():
+        if other_arrival >= arrival:
+            continue
+        if free is None:
+            competes = any(pool in pools for pool, _ in other_need)
+        else:
+            competes = _lacks_seats(other_need, pools, free)
+        if competes:
+            earlier.append((other_arrival, waitlist_key, other_need))
+    return earlier
 
 
 def _skipped(ahead: list[tuple[int, str, PoolDemand]], free: dict[str, int]) -> tuple[Skipped, ...]:

@@ -1,4 +1,8 @@
-"""The rule sets of versions 1 to 10."""
+"""The frozen rule sets of versions 1 to 10, with which the decider replays old logs.
+
+Each version maps a command type to the step that decides it, and takes over the unchanged steps of the
+version before.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,9 @@ def _rule_set(version: int, event_steps: Steps, other_steps: Steps) -> RuleSet:
 
     def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
         after = fact.registration
-        if after is not None and not (after.invoices is after.invoice_wish is UNSET):
+        if after is None:
+            return
+        if after.invoices is not UNSET or after.invoice_wish is not UNSET:
             invoices.correct_invoice(event, fact, now_ms, version)
 
     in_rounds = version >= seating.TICKETING

@@ -31,26 +31,35 @@ def chosen_slot(
     `party_size` is not 0, the earliest slot that has not ended is used, preferring slots with room for the
     whole party.
     """
-    event = context.event_state
     spec = context.timed_spec
     if requested_key:
         slot = find_slot(spec, requested_key)
-    elif not (slots := event_slots(spec, ticket_type)):
-        return None
-    elif len(offered := [slot for slot in slots if _is_offered(context, slot)]) == 1:
-        slot = offered[0]
-    elif party_size and (
-        coming := [slot for slot in offered if not is_reached(slot.ends_ms, context.now_ms)]
-    ):
-        free_seats = event.free_seats()
-        slot = min(coming, key=lambda slot: (free_seats[slot.key] < party_size, slot.planned_start_ms))
     else:
-        return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} needs a slot")
+        slots = event_slots(spec, ticket_type)
+        if not slots:
+            return None
+        slot = _default_slot(context, slots, party_size)
+        if slot is None:
+            return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} needs a slot")
     if slot is None or ticket_type not in slot.row.ticket_types:
         return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} has no such slot")
     if not _is_offered(context, slot):
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {slot.key!r} is cancelled or has begun")
     return slot.key
+
+
+def _default_slot(context: Context, slots: Sequence[Slot], party_size: int) -> Slot | None:
+    """Return the slot for a ticket that requests none, or None if the buyer has to choose."""
+    offered = [slot for slot in slots if _is_offered(context, slot)]
+    if len(offered) == 1:
+        return offered[0]
+    if not party_size:
+        return None
+    coming = [slot for slot in offered if not is_reached(slot.ends_ms, context.now_ms)]
+    if not coming:
+        return None
+    free_seats = context.event_state.free_seats()
+    return min(coming, key=lambda slot: (free_seats[slot.key] < party_size, slot.planned_start_ms))
 
 
 def _is_offered(context: Context, slot: Slot) -> bool:
@@ -62,10 +71,10 @@ def with_chosen_slots(context: Context, body: Register) -> Register | StepResult
 
     Tickets from the box office, an import or a pass are assigned a slot if they request none.
     """
-    ticket_party_size = len(body.ticket_types) if not context.by_registrant or body.visit is not UNSET else 0
-    items = [(key, ticket_party_size) for key in body.ticket_types] + [
-        (addon.ticket_type, 0) for addon in body.addons or ()
-    ]
+    assigns_slots = not context.by_registrant or body.visit is not UNSET
+    ticket_party_size = len(body.ticket_types) if assigns_slots else 0
+    items = [(key, ticket_party_size) for key in body.ticket_types]
+    items += [(addon.ticket_type, 0) for addon in body.addons or ()]
     requested_keys = iter(body.slots or ())
     slots = []
     for type_key, party_size in items:
@@ -91,11 +100,9 @@ def ordered_slot(body: Register, index: int) -> str | UnsetType:
 
 def ticket_kinds(body: Register) -> tuple[str, ...]:
     """Return a key for each ordered ticket that combines its ticket type and its slot, if any."""
-    return (
-        body.ticket_types
-        if body.slots is UNSET
-        else tuple(map(ticket_kind_key, body.ticket_types, body.slots))
-    )
+    if body.slots is UNSET:
+        return body.ticket_types
+    return tuple(map(ticket_kind_key, body.ticket_types, body.slots))
 
 
 def slot_conflict(spec: EventSpec, type_key: str, other_keys: Sequence[str], slot: Slot) -> str | None:

@@ -108,9 +108,10 @@ class AnswerColumn:
             )
             separators = [separator for separator in DECIMAL_SEPARATORS if separator_counts[separator]]
             # If the cells do not settle it, assume a comma in day-first files, and else leave it open.
-            self._decimal_separator = (
-                separators[0] if len(separators) == 1 else "," if default_order is DayMonth.DAY_FIRST else ""
-            )
+            if len(separators) == 1:
+                self._decimal_separator = separators[0]
+            else:
+                self._decimal_separator = "," if default_order is DayMonth.DAY_FIRST else ""
         if question is not None and question.choices:
             self._keys = keys_by_text(choices_with_aliases(question))
 
@@ -145,17 +146,17 @@ class AnswerColumn:
         keys = []
         start = 0
         while start < len(parts):
-            end, key = next(
-                (
-                    (end, key)
-                    for end in range(len(parts), start, -2)
-                    if (key := self._parse_choice("".join(parts[start:end]).strip()))
-                ),
-                (start + 1, parts[start].strip()),
-            )
+            key, end = self._longest_choice(parts, start)
             keys.append(key)
             start = end + 1
         return list(dict.fromkeys(filter(None, keys)))
+
+    def _longest_choice(self, parts: list[str], start: int) -> tuple[str, int]:
+        """Return the key and end index of the longest choice at `start`, or else of the unknown label."""
+        for end in range(len(parts), start, -2):
+            if key := self._parse_choice("".join(parts[start:end]).strip()):
+                return key, end
+        return parts[start].strip(), start + 1
 
     def _parse_date(self, text: str) -> str | None:
         try:
@@ -225,11 +226,10 @@ def keys_by_text(labels_by_key: Mapping[str, Iterable[Any]]) -> dict[str, str]:
     keys: dict[str, str] = {}
     ambiguous = set()
     for key, texts in labels_by_key.items():
-        for spelling in {
-            comparison_key(variant) for text in texts for variant in (text, fold_with_umlauts(text))
-        }:
-            ambiguous |= {spelling} & keys.keys()
+        spellings = {comparison_key(variant) for text in texts for variant in (text, fold_with_umlauts(text))}
+        for spelling in spellings:
+            if spelling in keys:
+                ambiguous.add(spelling)
             keys[spelling] = key
-    return {text: key for text, key in keys.items() if text not in ambiguous | {""}} | {
-        comparison_key(key): key for key in labels_by_key
-    }
+    unique_labels = {text: key for text, key in keys.items() if text and text not in ambiguous}
+    return unique_labels | {comparison_key(key): key for key in labels_by_key}

@@ -145,14 +145,13 @@ class AttendanceReader:
             payment = Meaning.UNPAID
             attendance.warnings.append(_fault(unpaid_field, "not_paid", unmapped))
         default_arrangement = self._options.arrangement
-        if not cancelled_field and (
-            partial := self._partial_payment(cells, status, attendance.ticket_count, event_price)
-        ):
-            attendance.arrangement, attendance.partial_amount, attendance.amount_text = (
-                Arrangement.PAY_LATER,
-                partial,
-                cells["paid"],
-            )
+        partial = None
+        if not cancelled_field:
+            partial = self._partial_payment(cells, status, attendance.ticket_count, event_price)
+        if partial:
+            attendance.arrangement = Arrangement.PAY_LATER
+            attendance.partial_amount = partial
+            attendance.amount_text = cells["paid"]
             attendance.warnings = [warning for warning in attendance.warnings if warning.code != "not_paid"]
             attendance.warnings.append(_fault("paid", "rest_due", cells))
         elif payment is Meaning.PAID:
@@ -167,16 +166,10 @@ class AttendanceReader:
             attendance.arrangement = Arrangement.FREE
         elif payment is None or default_arrangement is Arrangement.PAY_LATER:
             attendance.arrangement = default_arrangement
-        if (
-            self._columns_are_guessed
-            and event_price
-            and attendance.arrangement
-            and payment in (Meaning.PAID, Meaning.FREE)
-            and not attendance.partial_amount
-        ):
-            attendance.warnings.append(
-                _fault("paid" if cells.get("paid") else "status", "guessed_paid", cells)
-            )
+        owes_nothing = payment in (Meaning.PAID, Meaning.FREE) and not attendance.partial_amount
+        if self._columns_are_guessed and event_price and attendance.arrangement and owes_nothing:
+            guessed_field = "paid" if cells.get("paid") else "status"
+            attendance.warnings.append(_fault(guessed_field, "guessed_paid", cells))
         return attendance
 
     def _check_status(self, cells: Mapping[str, str], status: Meaning | None, attendance: Attendance) -> None:

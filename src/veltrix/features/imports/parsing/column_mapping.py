@@ -150,9 +150,9 @@ class HeadingMatcher:
         for prefix in _FIELD_PREFIXES:
             if heading[: len(prefix)].casefold() == prefix and len(heading) > len(prefix):
                 key = heading[len(prefix) :]
-                return prefix + (
-                    self._question_keys.get(key.casefold(), key) if prefix == "answers." else key
-                )
+                if prefix == "answers.":
+                    key = self._question_keys.get(key.casefold(), key)
+                return prefix + key
         name = normalize_heading(heading)
         standard_field = standard_field_of(heading)
         if standard_field is None and (question := self._question_by_label.get(name)) is not None:
@@ -334,7 +334,15 @@ class HeadingMatcher:
 
 def present_fields(fields: Iterable[str | None]) -> set[str | None]:
     """Return the set of fields, counting variants such as `first` and `buyer_email` as `name` and `email`."""
-    return {"name" if name in NAME_FIELDS else "email" if name in EMAIL_FIELDS else name for name in fields}
+    present: set[str | None] = set()
+    for name in fields:
+        if name in NAME_FIELDS:
+            present.add("name")
+        elif name in EMAIL_FIELDS:
+            present.add("email")
+        else:
+            present.add(name)
+    return present
 
 
 def add_export_columns(columns: ColumnMapping, header_row: list[str]) -> None:
@@ -373,9 +381,11 @@ def guess_fields(
         header_row = _without_account_columns(header_row, rows)
     for name in matcher.fields(header_row, rows):
         fields.append(None if name in fields else name)
-    for index, text in enumerate(header_row if is_free_form else ()):
-        if fields[index] is None and (name := field_by_cells(text, filled_cells(rows, index))) not in fields:
-            fields[index] = name
+    if is_free_form:
+        for index, text in enumerate(header_row):
+            if fields[index] is None:
+                name = field_by_cells(text, filled_cells(rows, index))
+                fields[index] = None if name in fields else name
     if "last" in fields and "name" in fields:
         index = fields.index("name")
         if is_free_form and standard_field_of(header_row[index]) is None and "first" in fields:

@@ -91,7 +91,9 @@ def layout_key(text: str) -> str:
     """
     text = unicodedata.normalize("NFKC", text).strip()
     key = "".join(filter(str.isalnum, fold_name(text)))
-    return key + "number" if key and text.endswith("#") else key or text
+    if not key:
+        return text
+    return key + "number" if text.endswith("#") else key
 
 
 def status_meaning(text: str, meanings: Mapping[str, Meaning]) -> Meaning | None:

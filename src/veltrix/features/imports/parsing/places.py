@@ -34,10 +34,12 @@ class PlaceNames:
 
         An unknown or ambiguous name is omitted, and reported in `warnings`.
         """
-        matching_keys, resolved = {}, {}
+        matching_keys = {}
+        resolved = {}
         # First collect the keys that each cell could mean, by (field, text of the cell).
         if cells["spot"]:
-            name = " ".join(filter(None, map(cells.get, ("section", "row", "spot"))))
+            parts = (cells.get(field) for field in ("section", "row", "spot"))
+            name = " ".join(part for part in parts if part)
             matching_keys["spot", name] = self._seats[_words(name)]
         if cells["slot"] and (slots := self._slots.get(type_key)):
             # A cell has a slot's key, its start ("2031-10-04T14:00"), or only the part after the date.
@@ -45,12 +47,13 @@ class PlaceNames:
             matching_keys["slot", cells["slot"]] = {
                 key
                 for key, iso_start in slots.items()
-                if key == cells["slot"] or time in (iso_start, iso_start[10:])
+                if key == cells["slot"] or time in (iso_start, iso_start[len("2031-10-04") :])
             }
         for (field, name), keys in matching_keys.items():
-            # Accept an exact key, or else the only match.
-            if name in keys or len(keys) == 1:
-                resolved[field] = name if name in keys else min(keys)
+            if name in keys:
+                resolved[field] = name
+            elif len(keys) == 1:
+                (resolved[field],) = keys
             else:
                 fault = "unknown_spot" if field == "spot" else "unknown_slot"
                 warnings.append(ReaderFault(f"/{field}", fault, {"given": name[:SHOWN_CHARS]}))
@@ -82,6 +85,11 @@ def _words(name: str) -> tuple[str, ...]:
 
 def _local_time(text: str) -> str | None:
     """Parse a time as `2031-10-04T14:00`, or as `T14:00` if the text has no date."""
-    day = _ISO_DAY.match(text)
-    clock = None if text.isdecimal() else parse_clock(text[day.end() :] if day else text)
-    return None if clock is None else f"{day[1] if day else ''}T{clock:%H:%M}"
+    if text.isdecimal():
+        return None
+    day_match = _ISO_DAY.match(text)
+    clock = parse_clock(text[day_match.end() :] if day_match else text)
+    if clock is None:
+        return None
+    day = day_match[1] if day_match else ""
+    return f"{day}T{clock:%H:%M}"

@@ -117,7 +117,9 @@ class RowConverter:
         is_api_format: bool,
     ) -> None:
         """Prepare the column parsers. In the API's own CSV format, "Last, First" names are not swapped."""
-        self._columns, self._prices, self._addons = columns, options.prices, options.addons
+        self._columns = columns
+        self._prices = options.prices
+        self._addons = options.addons
         layout = recognize_layout(heading)  # has a name only if the file is a known ticket shop's export
         self._product = layout.name
         questions = {question.key: question for question in options.questions}
@@ -134,21 +136,30 @@ class RowConverter:
             if name.startswith("answers.") and name not in options.file_fields
         }
         self._ticket_names = TicketNames(options, layout)
-        self._places, self._open_prices = PlaceNames(options), options.open_prices
+        self._places = PlaceNames(options)
+        self._open_prices = options.open_prices
         self.arrangement = options.arrangement
         self._tickets_max, self._buyer_fields = _order_bounds(layout, options)
         # Only Veltrix's own exports have a column with registration ids.
         self._is_own_export = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._is_own_export else (self._cells(row).get("status", "") for row in rows)
         self._attendance_reader = AttendanceReader(layout, options, columns.headings, statuses)
-        mapped_indexes = set(columns.fields.values())
-        meanings = layout.meanings()
-        has_cancelled = "cancelled" in columns.fields and not layout.name
         self._unmapped_columns: list[_UnmappedColumn] = []
         # The indexes of cancellation columns other than the mapped one, by field name.
         self._extra_cancellation_columns: dict[str, int] = {}
-        headings_to_check = () if self._is_own_export else heading[: limits.SPREADSHEET_COLUMNS_MAX]
-        for index, text in enumerate(headings_to_check):
+        if not self._is_own_export:
+            self._classify_unmapped_columns(heading, rows, layout)
+        self._swap_names = not is_api_format and not self._is_own_export and self._last_names_first(rows)
+
+    def _classify_unmapped_columns(
+        self, heading: list[str], rows: Sequence[list[str]], layout: Layout
+    ) -> None:
+        """Record each unmapped column as a further cancellation column, or as a source of warnings."""
+        fields = self._columns.fields
+        mapped_indexes = set(fields.values())
+        meanings = layout.meanings()
+        has_cancelled = "cancelled" in fields and not layout.name
+        for index, text in enumerate(heading[: limits.SPREADSHEET_COLUMNS_MAX]):
             if index in mapped_indexes:
                 continue
             name = text.strip()[:SHOWN_CHARS] or column_letters(index)
@@ -161,11 +172,10 @@ class RowConverter:
                 topics = [] if layout.name else topics_in(text)
                 may_concern_payment = bool(_PAYMENT_HEADING.search(text))
                 guess = field_by_cells(text, filled_cells(rows[: limits.IMPORT_GUESS_ROWS], index))
-                guess = None if layout.name or guess in columns.fields else guess
+                guess = None if layout.name or guess in fields else guess
                 self._unmapped_columns.append(
                     _UnmappedColumn(index, f"unused/{name}", topics, may_concern_payment, guess)
                 )
-        self._swap_names = not is_api_format and not self._is_own_export and self._last_names_first(rows)
 
     def group_orders(self, rows: Iterable[tuple[int, list[str]]]) -> list[list[ListRow]]:
         """Group the rows into registrations.
@@ -192,13 +202,9 @@ class RowConverter:
                 type_key not in self._addons for type_key in type_keys
             )
             group, group_tickets = orders.get(key, ([], 0))
-            if not group or (
-                ticket_count
-                and (
-                    group_tickets + ticket_count > self._tickets_max
-                    or _is_unpaid(group[0]) != _is_unpaid(list_row)
-                )
-            ):
+            is_too_large = group_tickets + ticket_count > self._tickets_max
+            changes_payment = bool(group) and _is_unpaid(group[0]) != _is_unpaid(list_row)
+            if not group or (ticket_count and (is_too_large or changes_payment)):
                 group = []
                 group_tickets = 0
                 groups.append(group)
@@ -220,7 +226,9 @@ class RowConverter:
             and row.attendance.skip_reason.field == "/status"
             and row.cells.get("status")
         }
-        for row in rows if declined else ():
+        if not declined:
+            return
+        for row in rows:
             if not row.attendance.skip_reason and (params := declined.get(identity(row))):
                 row.attendance.warnings.append(ReaderFault("/status", "also_declined", params))
 
@@ -284,9 +292,9 @@ class RowConverter:
             for key in type_keys:
                 name, email = cells.get("name", ""), cells.get("email", "")
                 is_guest = email not in ("", first_cells.get("contact_email", ""))
-                attendee = {"name": unescape_cell(name)} | (
-                    {"email": unescape_cell(email)} if is_guest else {}
-                )
+                attendee = {"name": unescape_cell(name)}
+                if is_guest:
+                    attendee["email"] = unescape_cell(email)
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
                 item_cells = ticket_cells(cells, index=0, count=1)
                 self._add_ticket(
@@ -365,8 +373,11 @@ class RowConverter:
         self, cells: Mapping[str, str], person: _Person, tickets: list[_Ticket], answers: dict[str, Any]
     ) -> dict[str, Any]:
         contact = person._asdict()
-        metadata = {key.partition(".")[2]: unescape_cell(text) for key, text in cells.items()
-                    if text and key.startswith("metadata.")}  # fmt: skip
+        metadata = {
+            key.removeprefix("metadata."): unescape_cell(text)
+            for key, text in cells.items()
+            if text and key.startswith("metadata.")
+        }
         body: dict[str, Any] = {
             "contact": contact,
             "seats": [ticket.body for ticket in tickets],
@@ -389,8 +400,9 @@ class RowConverter:
         for name, column in self._answer_columns.items():
             if text := cells.get(name, ""):
                 key = name.removeprefix("answers.")
+                target = ticket_answers if key in self._ticket_questions else answers
                 try:
-                    (ticket_answers if key in self._ticket_questions else answers)[key] = column.read(text)
+                    target[key] = column.read(text)
                 except AmbiguousCell as error:
                     pointer = f"/{name.replace('.', '/', 1)}"
                     result.faults.append(ReaderFault(pointer, error.code, {"given": text[:SHOWN_CHARS]}))

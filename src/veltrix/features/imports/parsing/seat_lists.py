@@ -75,9 +75,7 @@ class SeatSheet:
 
     def __init__(self, rows: list[list[str]], skipped_lines: int) -> None:
         self._lines = {
-            number: [
-                _ZERO_DECIMALS.sub("", plain_text(normalize("NFC", unescape_cell(cell)))) for cell in cells
-            ]
+            number: [_clean_cell(cell) for cell in cells]
             for number, cells in enumerate(rows, skipped_lines + 1)
             if any(map(plain_text, cells))
         }
@@ -181,7 +179,8 @@ class SeatSheet:
         column = next(column for column in self.columns if column.field in ("seat", "count"))
         if column.field == "count" and has_line_per_row and None not in counts:
             return
-        has_seat_heading, column.field = column.field == "seat", "seat"
+        has_seat_heading = column.field == "seat"
+        column.field = "seat"
         for entry in entries.values():
             entry["seat"] = entry["seat"] or entry["count"]
         has_ranges = any(entry["last"] for entry in entries.values())
@@ -205,14 +204,16 @@ class SeatSheet:
             first, *others = (index for index, cell in enumerate(cells) if cell)
             name = row_name(cells[first])
             # A line such as "A1 A2 A3" has no cell for the row name: its first cell is a seat too.
-            if others and (letters := split_label(name)[0]) and letters == split_label(cells[others[0]])[0]:
-                name = letters
-                others = [first, *others]
+            if others:
+                row_letters, _ = split_label(name)
+                next_row_letters, _ = split_label(cells[others[0]])
+                if row_letters and row_letters == next_row_letters:
+                    name = row_letters
+                    others = [first, *others]
             labels = [split_label(cell, name)[1] or AISLE for cell in cells]
             seat_columns = [index for index in others if labels[index][0].isdecimal()]
-            is_column_header = fields_of([name]) == ["row"] or (
-                first > 0 and cells[first : first + 2] == ["1", "2"] and not rows
-            )
+            numbers_columns = first > 0 and cells[first : first + 2] == ["1", "2"] and not rows
+            is_column_header = fields_of([name]) == ["row"] or numbers_columns
             if seat_columns and not (is_column_header or TOTAL.match(name)):
                 seats = [
                     FileSeat(text, line=number) for text in labels[seat_columns[0] : seat_columns[-1] + 1]
@@ -236,6 +237,11 @@ class SeatSheet:
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         self.columns = []
         return rows
+
+
+def _clean_cell(cell: str) -> str:
+    text = plain_text(normalize("NFC", unescape_cell(cell)))
+    return _ZERO_DECIMALS.sub("", text)
 
 
 def _count_filled(cells: list[str]) -> int:

@@ -101,7 +101,8 @@ def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:
         for row in zone.rows:
             name = row_name(str(row.row_number))
             for seat in row.seats:
-                number = split_label(str(seat.seat_number).rpartition("-")[2], name)[1]
+                last_part = str(seat.seat_number).rpartition("-")[2]
+                _, number = split_label(last_part, name)
                 x = row.position.x + seat.position.x
                 y = row.position.y + seat.position.y
                 by_name[name].append(FileSeat(number, seat.category or "", x=x, y=y))

@@ -48,12 +48,22 @@ class TicketNames:
         """
         text = ticket_name(cells)
         if not text:
-            return [] if self._default is None else [self._default], []
-        names = (text, cells.get("variation", ""), cells.get("categories", ""))
-        matches = (self._type_keys.get(comparison_key(name)) for name in names)
-        if key := self._organizer_mapping.get(comparison_key(text)) or next(filter(None, matches), None):
+            default_keys = [] if self._default is None else [self._default]
+            return default_keys, []
+        if key := self._find_type_key(text, cells):
             return [key], []
-        return ([text], [text]) if self._one_per_cell else self._parse_list(text)
+        if self._one_per_cell:
+            return [text], [text]
+        return self._parse_list(text)
+
+    def _find_type_key(self, text: str, cells: Mapping[str, str]) -> str | None:
+        """Match the whole name by the organizer's mapping, or else by a ticket type's key or title."""
+        if key := self._organizer_mapping.get(comparison_key(text)):
+            return key
+        for name in (text, cells.get("variation", ""), cells.get("categories", "")):
+            if key := self._type_keys.get(comparison_key(name)):
+                return key
+        return None
 
     def _parse_list(self, text: str) -> tuple[list[str], list[str]]:
         """Parse a list of titles, such as "Adult, Child", or of keys, such as "std std vip"."""

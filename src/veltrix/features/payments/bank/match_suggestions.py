@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -122,24 +122,31 @@ class DebtorIndex:
         Banks and payers drop or change punctuation, and a number's prefix may end with digits.
         """
         debtors = dict[str, Debtor]()
-        for match in _NUMBER.finditer(text) if self._by_invoice else ():
-            # Try each way to split the digits into the end of a prefix and an invoice number. For example,
-            # "GALA 270012" may be number 270012 with the prefix "GALA", or number 0012 with "GALA27".
+        if not self._by_invoice:
+            return []
+        for match in _NUMBER.finditer(text):
             preceding_text = _alphanumeric(text[: match.start()])
-            digits = match[0]
-            candidates = (
-                (
-                    (preceding_text + digits[:-number_length])[-prefix_length:] if prefix_length else "",
-                    int(digits[-number_length:]),
-                )
-                for number_length in _INVOICE_DIGITS
-                for prefix_length in self._prefix_lengths
-                if number_length == len(digits) or (number_length < len(digits) and prefix_length)
-            )
-            # The first (prefix, number) candidate that is a known invoice wins.
-            for debtor in next(filter(None, map(self._by_invoice.get, candidates)), ()):
-                debtors[debtor.registration.id] = debtor
+            for invoice_key in self._possible_invoice_keys(preceding_text, match[0]):
+                if invoice_debtors := self._by_invoice.get(invoice_key):
+                    debtors.update((debtor.registration.id, debtor) for debtor in invoice_debtors)
+                    break
         return list(debtors.values())
+
+    def _possible_invoice_keys(self, preceding_text: str, digits: str) -> Iterator[tuple[str, int]]:
+        """Yield each way to read the digits as an invoice's (prefix, number), the longest number first.
+
+        For example, "GALA 270012" may be number 270012 with the prefix "GALA", or number 0012 with "GALA27".
+        """
+        for number_length in _INVOICE_DIGITS:
+            if number_length > len(digits):
+                continue
+            number = int(digits[-number_length:])
+            before_number = preceding_text + digits[:-number_length]
+            for prefix_length in self._prefix_lengths:
+                if prefix_length:
+                    yield before_number[-prefix_length:], number
+                elif number_length == len(digits):
+                    yield "", number
 
     def _find_pair(self, amount_minor: int) -> list[Debtor]:
         """Return the two debtors whose debts add up to the amount, or an empty list unless exactly one

@@ -186,14 +186,12 @@ class RefundAccountStore:
 
     async def returned(self, organizer: str, orders: Collection[str]) -> dict[str, frozenset[str]]:
         """Return the IBANs from which refunds came back, for each of these orders that has any."""
-        return {
-            order: frozenset(
-                account.iban for account in (await self.returned_accounts(organizer, order)).values()
-            )
-            for order in [
-                record.document.about for record in await self._returned.latest(organizer, list(orders))
-            ]
-        }
+        ibans_by_order = {}
+        for record in await self._returned.latest(organizer, list(orders)):
+            order = record.document.about
+            accounts = await self.returned_accounts(organizer, order)
+            ibans_by_order[order] = frozenset(account.iban for account in accounts.values())
+        return ibans_by_order
 
     async def forget_returned(self, organizer: str, order: str, iban: str) -> None:
         for refund, account in (await self.returned_accounts(organizer, order)).items():
@@ -242,7 +240,9 @@ class RefundAccountStore:
         encrypted: dict[tuple[int, bool], tuple[str, str, EncryptedAccount]] = {}
         for index, (registration, holder_version) in enumerate(holders):
             record = stored.get(registration.id)
-            for account in () if record is None else (record, record.paid_from):
+            if record is None:
+                continue
+            for account in (record, record.paid_from):
                 if account is not None and _belongs_to(account, registration, holder_version):
                     encrypted[index, account.entered] = registration.event, registration.id, account
         accounts = await self.decrypt(encrypted)
@@ -272,23 +272,22 @@ class RefundAccountStore:
 
         def merged(saved: EncryptedAccount | None) -> EncryptedAccount:
             """Return the new record: an entered account with the paying one nested in it, or either alone."""
-            # Keep the current holder's accounts and, when saving an entered account, anybody's paying
-            # account. The key True has the entered account, and False the paying one.
-            kept_by_is_entered = {
-                stored.entered: stored
-                for stored in (() if saved is None else (saved, saved.paid_from))
-                if stored is not None
-                and (
-                    (entered and not stored.entered) or _belongs_to(stored, registration, registration.holder)
-                )
-            }
-            paid_from = kept_by_is_entered.get(False) if entered else kept_by_is_entered.get(False, new)
-            entered_account = new if entered else kept_by_is_entered.get(True)
-            return (
-                (paid_from or new)
-                if entered_account is None
-                else msgspec.structs.replace(entered_account, paid_from=paid_from)
-            )
+            paying_account = entered_account = None
+            saved_accounts = () if saved is None else (saved, saved.paid_from)
+            for stored in saved_accounts:
+                if stored is None:
+                    continue
+                is_current_holders = _belongs_to(stored, registration, registration.holder)
+                if stored.entered and is_current_holders:
+                    entered_account = stored
+                elif not stored.entered and (is_current_holders or entered):
+                    paying_account = stored
+            if entered:
+                return msgspec.structs.replace(new, paid_from=paying_account)
+            paying_account = paying_account or new
+            if entered_account is None:
+                return paying_account
+            return msgspec.structs.replace(entered_account, paid_from=paying_account)
 
         await self._by_registration.update(
             organizer, registration.id, merged, now_ms, event=registration.event, about=registration.id

@@ -37,11 +37,9 @@ def refunded_payment_reference(part: RefundPart) -> str:
     if len(unrefunded_lines) == len(part.routes):
         return ""
     lines_with_reference = [route.line for route in part.routes if route.line.payment.reference]
-    return (
-        max(lines_with_reference, key=lambda line: line.owed_minor).payment.reference
-        if lines_with_reference
-        else ""
-    )
+    if not lines_with_reference:
+        return ""
+    return max(lines_with_reference, key=lambda line: line.owed_minor).payment.reference
 
 
 def _limit_to_one_payment(part: RefundPart) -> RefundPart:

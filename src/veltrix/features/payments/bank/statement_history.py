@@ -121,11 +121,11 @@ class SimilarPayments:
         # by sender only if this payment has none.
         match_keys = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
         # A dated payment matches its own day and undated payments. An undated payment matches all days.
-        for day in (day_comparison_key(payment.day), ()) if payment.day else (_ANY_DAY,):
+        days = (day_comparison_key(payment.day), ()) if payment.day else (_ANY_DAY,)
+        for day in days:
             for match_key in match_keys:
-                yield from self._index.get(
-                    (payment.amount_minor, payment.currency, day, match_key), {}
-                ).items()
+                index_key = payment.amount_minor, payment.currency, day, match_key
+                yield from self._index.get(index_key, {}).items()
 
 
 class SeenPaymentStore:
@@ -142,7 +142,8 @@ class SeenPaymentStore:
         undated_key = _day_index_key("")
         records: dict[str, Record[SeenPayment]] = {}
         # An undated payment can match any day, so it needs the unfiltered scan, `about=""`.
-        for index_key in [""] if undated_key in index_keys else sorted({*index_keys, undated_key}):
+        keys_to_scan = [""] if undated_key in index_keys else sorted({*index_keys, undated_key})
+        for index_key in keys_to_scan:
             records |= {record.id: record async for record in self._records.scan(organizer, about=index_key)}
         return records
 

@@ -68,13 +68,15 @@ class LegacyImports:
                 IdGroup.for_payment(plan.payment, event, registration)
                 for event, registration in registration_by_event.items()
             ]
-        groups = (IdGroup.for_payment(plan.payment, event) for event in events_with_questions)
-        return [
-            group
-            for group in groups
-            if (first_question := self._ids.ids_at(group, position=1).question) in self._questions
-            and (self._scope.includes(group.event) or self._questions.is_recorded([first_question]))
-        ]
+        groups = []
+        for event in events_with_questions:
+            group = IdGroup.for_payment(plan.payment, event)
+            first_question = self._ids.ids_at(group, position=1).question
+            if first_question not in self._questions:
+                continue
+            if self._scope.includes(group.event) or self._questions.is_recorded([first_question]):
+                groups.append(group)
+        return groups
 
     async def _claim_row_hash_id(self, plan: Plan) -> None:
         """Claim a command id from before release 0.2.

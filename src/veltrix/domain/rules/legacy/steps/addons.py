@@ -1,4 +1,4 @@
-"""Checks which add-ons a ticket can have, and decides whether they get a place."""
+"""Checks which add-ons a ticket can have and whether they get a place, in frozen rules versions 4 to 10."""
 
 from __future__ import annotations
 
@@ -27,16 +27,17 @@ def choice_refused(context: Context, body: Register) -> StepResult | None:
         return None
     spec = context.event.spec
     off_sale: str | None = None
-    wanted, plain = body.ticket_types, body.addons is UNSET
+    type_keys = body.ticket_types
+    has_no_addons = body.addons is UNSET
     if body.addons is not UNSET:
-        wanted = (*wanted, *(addon.ticket_type for addon in body.addons))
-    for key in wanted:
+        type_keys = (*type_keys, *(addon.ticket_type for addon in body.addons))
+    for key in type_keys:
         ticket_type = spec.ticket_type(key)
         if ticket_type is None:
             return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
         if context.by_registrant and not on_sale(context, ticket_type):
             off_sale = key
-        plain = plain and ticket_type.addon_to is None
+        has_no_addons = has_no_addons and ticket_type.addon_to is None
     if off_sale is not None:
         return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
     if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
@@ -44,7 +45,7 @@ def choice_refused(context: Context, body: Register) -> StepResult | None:
             Refusal.PARTY_TOO_LARGE,
             f"{len(body.ticket_types)} seats; 1 to {spec.tickets_per_registration} are allowed",
         )
-    conflict = None if plain else next(_conflicts(context, body), None)
+    conflict = None if has_no_addons else next(_conflicts(context, body), None)
     return None if conflict is None else refused(Refusal.ADDON_NOT_ALLOWED, conflict)
 
 
@@ -57,43 +58,45 @@ def _conflicts(context: Context, body: Register) -> Iterator[str]:
         if not 0 <= addon.ticket_number < len(body.ticket_types):
             yield f"there is no ticket {addon.ticket_number} for an add-on"
             continue
-        theirs = chosen.setdefault(addon.ticket_number, [])
-        conflict = addon_conflict(context, body.ticket_types[addon.ticket_number], theirs, addon.ticket_type)
+        ticket_addons = chosen.setdefault(addon.ticket_number, [])
+        conflict = addon_conflict(
+            context, body.ticket_types[addon.ticket_number], ticket_addons, addon.ticket_type
+        )
         if conflict is not None:
             yield conflict
-        theirs.append(addon.ticket_type)
+        ticket_addons.append(addon.ticket_type)
 
 
 def addon_conflict(context: Context, ticket_type: str, others: Sequence[str], key: str) -> str | None:
     """Why a ticket of type `ticket_type` that has these other add-ons cannot have this one, if so."""
     spec = context.event.spec
-    each_type = spec.ticket_type(key)
-    if each_type is None or not each_type.adds_to(ticket_type):
+    addon_type = spec.ticket_type(key)
+    if addon_type is None or not addon_type.adds_to(ticket_type):
         return f"{key!r} is not an add-on to {ticket_type!r}"
     if key in others:
         return f"the ticket has add-on {key!r} already"
     if len(others) >= limits.ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
     for other in others:
-        known = spec.ticket_type(other)
-        if each_type.group is not None and known is not None and known.group == each_type.group:
+        other_type = spec.ticket_type(other)
+        if addon_type.group is not None and other_type is not None and other_type.group == addon_type.group:
             return f"{key!r} and {other!r} cannot be chosen together"
     return None
 
 
-def move_conflict(context: Context, found: Registration, item: Ticket, key: str) -> str | None:
+def move_conflict(context: Context, registration: Registration, item: Ticket, key: str) -> str | None:
     """Why an item cannot move to this ticket type, if so: a ticket keeps its add-ons, and an add-on its
     ticket.
     """
     if item.addon is not UNSET:
         number = item.addon.ticket
-        ticket = next(each.ticket_type for each in found.items if each.number == number)
-        others = [each.ticket_type for each in addon_tickets(found, number) if each is not item]
+        ticket = next(each.ticket_type for each in registration.items if each.number == number)
+        others = [each.ticket_type for each in addon_tickets(registration, number) if each is not item]
         return addon_conflict(context, ticket, others, key)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
     spec = context.event.spec
-    for each in addon_tickets(found, item.number):
+    for each in addon_tickets(registration, item.number):
         ticket_type = spec.ticket_type(each.ticket_type)
         if ticket_type is not None and not ticket_type.adds_to(key):
             return f"the ticket has add-on {each.ticket_type!r}, which does not go with {key!r}"
@@ -118,7 +121,10 @@ def _is_ticket(context: Context, key: str) -> bool:
 def chosen_addons(
     context: Context, tickets: tuple[Ticket, ...], body: Register, free: dict[str, int] | None
 ) -> Iterator[Ticket]:
-    """The items of new add-ons. They take places from `free`; None while the tickets wait themselves."""
+    """Yield the items of the requested add-ons, deducting their places from `free`.
+
+    `free` has the free places by pool, and is None if the tickets themselves are waitlisted.
+    """
     spec = context.event.spec
     for number, chosen in enumerate(addons_of(body), context.event_state.next_ticket_number + len(tickets)):
         ticket_type = spec.ticket_type(chosen.ticket_type)

@@ -1,4 +1,7 @@
-"""Checks whether a person may register, before seats are considered. The first reason to refuse counts."""
+"""Frozen checks of rules versions 1 to 10 on whether a person may register, regardless of free seats.
+
+The steps call these checks in order, and the first refusal wins. Each returns a refusal, or None to pass.
+"""
 
 from __future__ import annotations
 
@@ -50,9 +53,9 @@ def access_refused(context: Context, body: Register) -> StepResult | None:
 
 
 def code_refused(context: Context, body: Register) -> StepResult | None:
-    """Why the access code is refused, or is missing, where codes lock only their ticket types.
+    """Refuse a missing or invalid access code, for events whose codes may lock single ticket types.
 
-    A ticket with its add-ons is one use.
+    A ticket with its add-ons counts as one use of the code.
     """
     event, spec = context.event_state, context.event.spec
     if not (spec.access_codes or spec.code_batches or event.locked):
@@ -62,25 +65,34 @@ def code_refused(context: Context, body: Register) -> StepResult | None:
     locked = event.locked if context.by_registrant else frozenset()
     if body.access_code is None and not locked:
         return None
-    tickets = [{key} for key in body.ticket_types]
-    for addon in () if body.addons is UNSET else body.addons:
-        if 0 <= addon.ticket_number < len(tickets):
-            tickets[addon.ticket_number].add(addon.ticket_type)
-    needing = tickets if "" in locked else [wanted & locked for wanted in tickets if wanted & locked]
+    types_by_ticket = [{key} for key in body.ticket_types]
+    for addon in body.addons or ():
+        if 0 <= addon.ticket_number < len(types_by_ticket):
+            types_by_ticket[addon.ticket_number].add(addon.ticket_type)
+    if "" in locked:  # the empty key locks every ticket type
+        locked_types_by_ticket = types_by_ticket
+    else:
+        locked_types_by_ticket = [type_keys & locked for type_keys in types_by_ticket if type_keys & locked]
     if body.access_code is None:
-        return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code") if needing else None
+        return (
+            refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
+            if locked_types_by_ticket
+            else None
+        )
     code = find_code(spec, body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if code.valid is not None and not code.valid.contains(context.now_ms):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
-    if not all(code.unlocks(wanted) for wanted in needing):
+    if not all(code.unlocks(type_keys) for type_keys in locked_types_by_ticket):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is None or not any(code.applies_to((key,)) for wanted in tickets for key in wanted):
+    if code.uses is None or not any(
+        code.applies_to((key,)) for type_keys in types_by_ticket for key in type_keys
+    ):
         return None
-    left = max(0, code.uses - times_used(event.code_uses, code.hash))
-    if left < max(1, len(needing)):
-        return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {left} tickets")
+    uses_left = max(0, code.uses - times_used(event.code_uses, code.hash))
+    if uses_left < max(1, len(locked_types_by_ticket)):
+        return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {uses_left} tickets")
     return None
 
 
@@ -93,7 +105,7 @@ def ticket_code(context: Context, ticket: Ticket) -> AccessCode | None:
 
 
 def offer_refused(context: Context, key: str, code: AccessCode | None) -> StepResult | None:
-    """Why an item of this ticket type cannot be had by somebody who is registered already, with this code."""
+    """Refuse an item of ticket type `key` for an existing registration that has this access code."""
     ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
@@ -140,17 +152,17 @@ def party_refused(context: Context, body: Register) -> StepResult | None:
 
 
 def person_refused(context: Context, person: str, ticket_count: int) -> StepResult | None:
-    """Why this person cannot get so many more tickets."""
+    """Refuse `ticket_count` more tickets if they exceed the event's limits per person."""
     spec = context.event.spec
     if not spec.has_per_person_limit:
         return None
-    has = context.event_state.person(person)
-    if spec.one_per_email and has.registrations:
+    holdings = context.event_state.person(person)
+    if spec.one_per_email and holdings.registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    if spec.tickets_per_person is not None and has.ticket_count + ticket_count > spec.tickets_per_person:
+    if spec.tickets_per_person is not None and holdings.ticket_count + ticket_count > spec.tickets_per_person:
         return refused(
             Refusal.TICKETS_PER_PERSON,
-            f"{has.ticket_count} seats are held; {spec.tickets_per_person} are allowed",
+            f"{holdings.ticket_count} seats are held; {spec.tickets_per_person} are allowed",
         )
     return None
 

@@ -1,4 +1,4 @@
-"""The steps of rules version 7 that put away events which are not needed any more."""
+"""Frozen steps of rules version 7 that archive or delete an event."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ _ARCHIVED: Final = "archived"
 
 
 def change_event(context: Context, body: ChangeEvent) -> StepResult:
-    """Change an event as before. One that is over can only be put into the archive, or taken out.
+    """Change an event as in earlier versions, but let an ended or cancelled one be archived or restored.
 
-    That leaves its time of change, which says when a cancelled event was called off. A new offer of full
-    refunds is for everybody who has registered by now.
+    Archiving keeps `changed_ms`, which tells when a cancelled event was cancelled. A new offer of full
+    refunds applies to everybody who has registered so far.
     """
     offer = body.spec.full_refund
     if offer is not None and not offer.before_ms:

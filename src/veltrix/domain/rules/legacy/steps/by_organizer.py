@@ -1,5 +1,7 @@
-"""The steps of rules version 7 that mostly organizers ask for: they correct somebody's address, as its holder
-can too, add a ticket to a registration, and delete the answers of guests."""
+"""Frozen steps of rules version 7 that mostly organizers request.
+
+They correct a contact's e-mail address, add a ticket to a registration, and erase a guest's answers.
+"""
 
 from __future__ import annotations
 
@@ -21,74 +23,73 @@ from veltrix.domain.values import replace
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
-    """Pass on as before, or correct the contact's address: the same person goes on under another one.
+    """Transfer as in version 6, or with `corrects` only correct the contact's e-mail address.
 
-    The link and the tickets that were mailed to the wrong address stop working. Tickets that were used stay
-    as they are, and so do those of guests and of friends who will enter their own data.
+    A correction invalidates the link and the tickets that were mailed to the wrong address. Checked-in
+    tickets and those of guests stay valid.
     """
     if not body.corrects:
-        decided = _with_givers_money(passing_on.transfer(context, body), body.person)
-        pass_on_invoice(decided)
-        return decided
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+        result = _with_givers_money(passing_on.transfer(context, body), body.person)
+        pass_on_invoice(result)
+        return result
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
-    if body.person != found.person:
-        over_limit = person_refused(context, body.person, len(found.tickets()))
+    if body.person != registration.person:
+        over_limit = person_refused(context, body.person, len(registration.tickets()))
         if over_limit is not None:
             return over_limit
-    return with_address(context, body, found)
+    return with_address(context, body, registration)
 
 
-def with_address(context: Context, body: Transfer, found: Registration) -> StepResult:
+def with_address(context: Context, body: Transfer, registration: Registration) -> StepResult:
     """Give a registration the corrected address, and the contact a new link and new tickets."""
-    after = after_change(context, found, person=body.person, payload=body.payload, holder=found.holder + 1)
+    after = after_change(
+        context, registration, person=body.person, payload=body.payload, holder=registration.holder + 1
+    )
     friends = body.friends or ()
     after.items = tuple(
         replace(ticket, holder=ticket.holder + 1)
         if ticket.payload is None and ticket.checked_in_ms is None and ticket.number not in friends
         else ticket
-        for ticket in found.items
+        for ticket in registration.items
     )
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
-    fact.reason, fact.previous = ADDRESS_CORRECTED, found
+    fact.reason, fact.previous = ADDRESS_CORRECTED, registration
     return accepted(fact)
 
 
-def _with_givers_money(decided: StepResult, person: str) -> StepResult:
-    """A transfer whose money is known to be that of the former holder."""
-    for fact in decided.facts:
+def _with_givers_money(result: StepResult, person: str) -> StepResult:
+    """Mark all money in a transfer's facts as paid by the former holder."""
+    for fact in result.facts:
         after, before = fact.registration, fact.previous
-        given = before is not None and fact.ticket_number is None and before.person != person
-        if (
-            after is None
-            or after.payment is UNSET
-            or not (given or fact.kind is FactKind.REGISTRATION_RECEIVED)
-        ):
+        changed_holder = before is not None and fact.ticket_number is None and before.person != person
+        has_new_holder = changed_holder or fact.kind is FactKind.REGISTRATION_RECEIVED
+        if after is None or after.payment is UNSET or not has_new_holder:
             continue
         money = tuple(replace(each, of_giver=True) for each in after.payment.money or ())
         after.payment = replace(after.payment, money=money or UNSET)
-    return decided
+    return result
 
 
 def remove_data(context: Context, body: RemoveAttendee) -> StepResult:
     """Encrypt a registration's data with another key as before, or that of one ticket's own holder."""
     if body.ticket_number is UNSET:
         return until_3.remove_attendee(context, body)
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
     tickets = tuple(
         replace(ticket, payload=body.payload) if ticket.number == body.ticket_number else ticket
-        for ticket in found.items
+        for ticket in registration.items
     )
     fact = context.fact(
         FactKind.REGISTRATION_CHANGED,
-        after_change(context, found, items=tickets),
+        after_change(context, registration, items=tickets),
         ticket_number=body.ticket_number,
     )
     fact.reason = ERASURE
@@ -98,20 +99,20 @@ def remove_data(context: Context, body: RemoveAttendee) -> StepResult:
 def add_ticket(context: Context, body: AddTicket) -> StepResult:
     """Add a ticket to a registration, at its price. It needs a free place that nobody waits for, unless the
     whole registration waits."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
     ticket_type = context.event.spec.ticket_type(body.ticket_type)
     if ticket_type is None or ticket_type.addon_to is not None:
         return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no ticket {body.ticket_type!r}")
-    if len(found.tickets()) >= limits.TICKETS_PER_REGISTRATION_MAX:
+    if len(registration.tickets()) >= limits.TICKETS_PER_REGISTRATION_MAX:
         return refused(Refusal.TICKETS_PER_PERSON, f"it has {limits.TICKETS_PER_REGISTRATION_MAX} tickets")
     need = context.event_state.need_of((body.ticket_type,))
-    if found.status in SEATED and (
+    if registration.status in SEATED and (
         not fits(context.event_state, need) or must_queue_where_short(context.event_state, need)
     ):
         return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
@@ -121,8 +122,8 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
         price_with(None, ticket_type),
         ticket_type.currency,
     )
-    after = after_change(context, found)
-    after.set_tickets((*found.items, ticket))
+    after = after_change(context, registration)
+    after.set_tickets((*registration.items, ticket))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = TICKET_ADDED
     return accepted(fact)

@@ -1,4 +1,7 @@
-"""What the steps of all rules versions share: finding a registration, its tickets and its next version."""
+"""Lookups shared by the frozen steps of rules versions 1 to 10.
+
+A step is the function that decides one command. A lookup that fails returns the refusal as a `StepResult`.
+"""
 
 from __future__ import annotations
 
@@ -18,20 +21,20 @@ def find_registration(context: Context, registration: str) -> Registration | Ste
 
 
 def find_any_registration(context: Context, registration: str) -> Registration | StepResult:
-    """The same, also of an event that is cancelled."""
+    """Like `find_registration`, but also for a cancelled event."""
     found = context.event_state.registrations.get(registration)
     deleted = found is not None and found.status is RegistrationStatus.DELETED
     if found is None or found.event != context.event.id or deleted:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration}")
-    proved, holder = context.envelope.holder, found.holder
+    link_holder, holder = context.envelope.holder, found.holder
     if context.envelope.ticket_number is not None:  # the link of a single ticket
         ticket = active_ticket(found, context.envelope.ticket_number)
         holder = 0 if ticket is None else ticket.holder
-    if (context.by_registrant or proved is not None) and proved != holder:
+    if (context.by_registrant or link_holder is not None) and link_holder != holder:
         return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
-    expected = context.envelope.version
-    if expected is not None and expected != found.version:
-        return refused(Refusal.VERSION_CONFLICT, f"it is of version {found.version}, not {expected}")
+    expected_version = context.envelope.version
+    if expected_version is not None and expected_version != found.version:
+        return refused(Refusal.VERSION_CONFLICT, f"it is of version {found.version}, not {expected_version}")
     return found
 
 
@@ -46,17 +49,17 @@ def scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticke
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     owner = event.ticket_owners.get(body.ticket_number)
-    found = event.registrations.get(owner) if owner else None
-    ticket = active_ticket(found, body.ticket_number) if found else None
-    if found is None or ticket is None:
+    registration = event.registrations.get(owner) if owner else None
+    ticket = active_ticket(registration, body.ticket_number) if registration else None
+    if registration is None or ticket is None:
         return refused(Refusal.UNKNOWN_TICKET, f"there is no active seat {body.ticket_number}")
     if ticket.holder != body.holder:
         return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
-    if methods.is_test_mode(found):
+    if methods.is_test_mode(registration):
         return refused(Refusal.TEST_MODE_TICKET, "no money was paid for the ticket")
-    if found.status is not RegistrationStatus.CONFIRMED:
-        return refused(Refusal.NOT_CONFIRMED, f"the registration is {found.status}")
-    return found, ticket
+    if registration.status is not RegistrationStatus.CONFIRMED:
+        return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")
+    return registration, ticket
 
 
 def after_change(context: Context, before: Registration, **changes: object) -> Registration:

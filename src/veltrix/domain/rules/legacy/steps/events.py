@@ -1,4 +1,4 @@
-"""The steps for commands about events."""
+"""Frozen steps of rules versions 1 to 10 that create an event, change it, and change its status."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         return refused(
             Refusal.VERSION_CONFLICT, f"the event has version {event.version}, not {body.if_version}"
         )
-    over = _over(event)
+    over = _over_refusal(event)
     if over is not None:
         return over
     faults = check_change(event.spec, body.spec, published=event.status is not EventStatus.DRAFT)
@@ -62,21 +62,21 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
     changed = changed_fields(event.spec, body.spec)
     if not changed:
         return accepted()
-    fact = context.event_fact(FactKind.EVENT_CHANGED, _after(context, spec=body.spec))
+    fact = context.event_fact(FactKind.EVENT_CHANGED, _next_version(context, spec=body.spec))
     fact.reason = changed
     return accepted(fact)
 
 
 def open_event(context: Context, body: OpenEvent) -> StepResult:
     """Open the event; does nothing if it is open."""
-    return _to(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
+    return _change_status(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
 
 def close_event(context: Context, body: CloseEvent) -> StepResult:
     """Close an open event."""
     if context.event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft cannot be closed; open it first")
-    return _to(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
+    return _change_status(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
 
 def cancel_event(context: Context, body: CancelEvent) -> StepResult:
@@ -84,7 +84,7 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     event = context.event
     if event.status is EventStatus.CANCELLED:
         return accepted()
-    return _to(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
+    return _change_status(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
 
 def end_event(context: Context, body: EndEvent) -> StepResult:
@@ -92,7 +92,7 @@ def end_event(context: Context, body: EndEvent) -> StepResult:
     event = context.event
     if event.status is EventStatus.ENDED:
         return accepted()
-    over = _over(event)
+    over = _over_refusal(event)
     if over is not None:
         return over
     if event.status is EventStatus.DRAFT:
@@ -101,7 +101,7 @@ def end_event(context: Context, body: EndEvent) -> StepResult:
         return refused(
             Refusal.NOT_ENDED_YET, f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         )
-    return _to(context, EventStatus.ENDED, FactKind.EVENT_ENDED)
+    return _change_status(context, EventStatus.ENDED, FactKind.EVENT_ENDED)
 
 
 def remind(context: Context, body: Remind) -> StepResult:
@@ -110,7 +110,9 @@ def remind(context: Context, body: Remind) -> StepResult:
     due_ms = methods.remind_ms(event)
     if due_ms is None or not due_ms <= context.now_ms < event.spec.planned_start_ms():
         return accepted()
-    return accepted(context.event_fact(FactKind.EVENT_REMINDED, _after(context, reminded_ms=context.now_ms)))
+    return accepted(
+        context.event_fact(FactKind.EVENT_REMINDED, _next_version(context, reminded_ms=context.now_ms))
+    )
 
 
 def erase_person(context: Context, body: ErasePerson) -> StepResult:
@@ -136,7 +138,7 @@ def changed_fields(before: EventSpec, after: EventSpec) -> str:
     )
 
 
-def _over(event: Event) -> StepResult | None:
+def _over_refusal(event: Event) -> StepResult | None:
     if event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     if event.status is EventStatus.ENDED:
@@ -144,17 +146,17 @@ def _over(event: Event) -> StepResult | None:
     return None
 
 
-def _to(context: Context, status: EventStatus, kind: FactKind) -> StepResult:
+def _change_status(context: Context, status: EventStatus, kind: FactKind) -> StepResult:
     event = context.event
-    over = _over(event)
+    over = _over_refusal(event)
     if over is not None:
         return over
     if event.status is status:
         return accepted()
-    return accepted(context.event_fact(kind, _after(context, status=status)))
+    return accepted(context.event_fact(kind, _next_version(context, status=status)))
 
 
-def _after(context: Context, **changes: object) -> Event:
+def _next_version(context: Context, **changes: object) -> Event:
     event = context.event
     return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)  # type: ignore[arg-type] # the fields' names are checked by the dataclass
 

@@ -1,6 +1,9 @@
-"""The steps of rules version 8 for tickets that were passed on: whoever has them now keeps the full refund of
-a moved event, and it is known if the former holder pays for them after all. And one mail tells of the refunds
-for several dates."""
+"""Frozen steps of rules version 8 for ticket transfers and for recording payments.
+
+The giver is the person who held a ticket before its transfer. These steps mark the giver's money with
+`of_giver`, so that a refund reaches the right person. Each step calls the step of version 7 and amends its
+facts.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import RecordPayment, Transfer
 from veltrix.domain.facts import DATE_CHANGED, REFUND, FactKind
-from veltrix.domain.orders.registration import Payment, Registration
+from veltrix.domain.orders.registration import Money, Payment, Registration
 from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.refunds import bought_ms
@@ -17,12 +20,16 @@ from veltrix.domain.values import replace
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
-    """Pass on as before. The ticket keeps the time when it was bought, and an open payment its payer.
-    With a corrected address, friends get new codes."""
-    decided = by_organizer.transfer(context, body)
+    """Transfer as in version 7, but preserve the time of purchase and the payer of an open online payment.
+
+    The time of purchase decides who gets a full refund if the event is rescheduled. If the command only
+    corrects the contact's address, the guests get new ticket codes.
+    """
+    result = by_organizer.transfer(context, body)
     giver: Registration | None = None
-    for fact in decided.facts:
-        after, giver = fact.registration, fact.previous or giver
+    for fact in result.facts:
+        after = fact.registration
+        giver = fact.previous or giver
         if body.corrects and after is not None and giver is not None:
             guests.renew_codes(giver, after)
         if after is None or giver is None or after.payment is UNSET:
@@ -31,21 +38,26 @@ def transfer(context: Context, body: Transfer) -> StepResult:
             after.payment = replace(after.payment, bought_ms=bought_ms(giver))
         elif after.payment.opened is not UNSET and after.person != giver.person:
             after.payment = replace(after.payment, opened=replace(after.payment.opened, of_giver=True))
-    return decided
+    return result
 
 
-def _dated(payment: Payment, day: str, now_ms: int) -> Payment:
-    """The payment with this day for the money that moves now."""
-    money, returned = (
-        tuple(replace(each, day=day) if each.at_ms == now_ms else each for each in some or ()) or UNSET
-        for some in (payment.money, payment.returned)
-    )
-    return replace(payment, money=money, returned=returned)
+def _with_day(payment: Payment, day: str, now_ms: int) -> Payment:
+    """Return the payment with `day` as the date of the money that arrived or was refunded at `now_ms`."""
+
+    def with_day(entries: tuple[Money, ...]) -> tuple[Money, ...]:
+        return tuple(replace(entry, day=day) if entry.at_ms == now_ms else entry for entry in entries)
+
+    money = with_day(payment.money or ())
+    returned = with_day(payment.returned or ())
+    return replace(payment, money=money or UNSET, returned=returned or UNSET)
 
 
-def _is_givers(payment: Payment, body: RecordPayment) -> bool:
-    """Whether money is the former holder's: they had begun the payment, it could not go back to them, or
-    it was theirs at another date."""
+def _belongs_to_giver(payment: Payment, body: RecordPayment) -> bool:
+    """Whether the recorded money belongs to the giver.
+
+    It does if the command says so, if it returns from a failed refund to the giver, or if the giver started
+    the online payment.
+    """
     if body.of_giver:
         return True
     if body.refund_failed:
@@ -56,20 +68,25 @@ def _is_givers(payment: Payment, body: RecordPayment) -> bool:
 
 
 def record_payment(context: Context, body: RecordPayment) -> StepResult:
-    """Record money as before, whose it is, and on which day it moved. Nobody gets a second mail about a
-    refund."""
-    found = context.event_state.registrations.get(body.registration)
-    of_giver = found is not None and found.payment is not UNSET and _is_givers(found.payment, body)
-    decided = online.record_payment(context, body)
+    """Record a payment as in version 7, and also its date and whether it belongs to the giver."""
+    registration = context.event_state.registrations.get(body.registration)
+    of_giver = (
+        registration is not None
+        and registration.payment is not UNSET
+        and _belongs_to_giver(registration.payment, body)
+    )
+    result = online.record_payment(context, body)
     if body.day is not UNSET:
-        for fact in decided.facts:
+        for fact in result.facts:
             if fact.registration is not None and fact.registration.payment is not UNSET:
-                fact.registration.payment = _dated(fact.registration.payment, body.day, context.now_ms)
-    for fact in decided.facts if body.told else ():
-        fact.reason = DATE_CHANGED if fact.reason == REFUND else fact.reason
+                fact.registration.payment = _with_day(fact.registration.payment, body.day, context.now_ms)
+    if body.told:  # one mail already covers the refunds of several dates; this reason prevents a second
+        for fact in result.facts:
+            if fact.reason == REFUND:
+                fact.reason = DATE_CHANGED
     if not of_giver:
-        return decided
-    for fact in decided.facts:
+        return result
+    for fact in result.facts:
         after = fact.registration
         if after is not None and after.id == body.registration and after.payment is not UNSET:
             money = tuple(
@@ -77,4 +94,4 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
                 for each in after.payment.money or ()
             )
             after.payment = replace(after.payment, money=money or UNSET)
-    return decided
+    return result

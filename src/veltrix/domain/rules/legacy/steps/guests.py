@@ -1,4 +1,8 @@
-"""The steps of rules versions 7 and 8 that give a ticket to the person it was bought for."""
+"""Frozen steps of rules versions 7 and 8 for tickets that a buyer bought for a guest.
+
+The guest claims such a ticket by entering their data through the ticket's own link. Raising a ticket's
+`holder` version invalidates its ticket code.
+"""
 
 from __future__ import annotations
 
@@ -14,34 +18,39 @@ from veltrix.domain.values import replace
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
-    """As before. Whoever enters their data by the link of a ticket that has none is its attendee from then
-    on, as if they had been registered with their address."""
-    decided = since_4.change_answers(context, body)
+    """Change answers as in version 4. A guest who enters the first data of a ticket becomes its attendee."""
+    result = since_4.change_answers(context, body)
     number = context.envelope.ticket_number
-    for fact in decided.facts if number is not None else ():
+    if number is None:
+        return result
+    for fact in result.facts:
         after, before = fact.registration, context.event_state.registrations.get(body.registration)
         assert before is not None, "otherwise it is refused"
-        if after is not None and any(
-            ticket.number == number and ticket.payload is None for ticket in before.items
-        ):
+        unclaimed = any(ticket.number == number and ticket.payload is None for ticket in before.items)
+        if after is not None and unclaimed:
             after.items = tuple(
                 replace(ticket, person=body.person) if ticket.number == number else ticket
                 for ticket in after.items
             )
             fact.reason = TICKET_CLAIMED
-    return decided
+    return result
 
 
 def change_answers_8(context: Context, body: ChangeAnswers) -> StepResult:
-    """As before. If the person has another address, they get a new link and code there: a stranger may
-    have the first mail. Whoever claims a ticket was not given it by somebody else, whatever its holder
-    version is."""
-    found, number = context.event_state.registrations.get(body.registration), context.envelope.ticket_number
-    unclaimed = found is not None and any(
-        ticket.number == number and ticket.payload is None for ticket in found.items
+    """Change answers as in version 7, and issue a new link and code if the attendee's address changed.
+
+    A stranger may have received the first mail. A claimed ticket is marked, so that its raised holder version
+    is not mistaken for a ticket transfer.
+    """
+    registration = context.event_state.registrations.get(body.registration)
+    number = context.envelope.ticket_number
+    unclaimed = registration is not None and any(
+        ticket.number == number and ticket.payload is None for ticket in registration.items
     )
-    decided = change_answers(context, body)
-    for fact in decided.facts if number is not None else ():
+    result = change_answers(context, body)
+    if number is None:
+        return result
+    for fact in result.facts:
         after = fact.registration
         assert after is not None, "it was changed"
         if unclaimed:
@@ -49,19 +58,21 @@ def change_answers_8(context: Context, body: ChangeAnswers) -> StepResult:
                 replace(ticket, claimed=True) if ticket.number == number and ticket.holder > 1 else ticket
                 for ticket in after.items
             )
-        known = next(ticket.person for ticket in after.items if ticket.number == number)
-        if known is not UNSET and known != body.person:
+        attendee = next(ticket.person for ticket in after.items if ticket.number == number)
+        if attendee is not UNSET and attendee != body.person:
             after.items = tuple(
                 replace(_with_new_code(ticket), person=body.person) if ticket.number == number else ticket
                 for ticket in after.items
             )
             fact.reason = TICKET_CLAIMED
-    return decided
+    return result
 
 
 def renew_codes(before: Registration, after: Registration) -> None:
-    """Replace friends' codes too, after the contact's address was corrected: they were mailed to the wrong
-    one. Their links were not, and stay valid."""
+    """Replace the guests' ticket codes after the contact's address was corrected.
+
+    The codes were mailed to the wrong address. The guests' links were not, and stay valid.
+    """
     mailed = before.mailed_tickets()
     after.items = tuple(
         replace(_with_new_code(ticket), renewed=(*(ticket.renewed or ()), ticket.holder + 1))

@@ -1,8 +1,8 @@
-"""The steps of rules versions 7 to 10 for invoices.
+"""Frozen steps of rules versions 7 to 10, which issue and correct invoices.
 
-Somebody asks for the first one, when they register or later. From then on, a decision that changes what the
-registration has to pay also corrects its invoice: by a cancellation, and mostly by a new one. An invoice for
-several dates is the exception: other processes may decide them, so whoever knows all asks for its correction.
+The first invoice is issued on request. After that, each decision that changes the amount to pay cancels the
+invoice and usually issues a new one. An invoice for several dates is corrected only on request, because other
+processes may decide those dates.
 """
 
 from __future__ import annotations
@@ -49,63 +49,69 @@ from veltrix.domain.state import EventState
 from veltrix.domain.values import replace
 
 INVOICES: Final = 7
-"""The rules version from which on people get invoices."""
+"""The first rules version with invoices."""
 
 ALWAYS_DUE: Final = 8
-"""The rules version from which on an invoice says until when to pay, also if nothing is held."""
+"""The first rules version in which an unpaid invoice has a due date even without a hold."""
 
 CORRECTED_ON_REQUEST: Final = 9
-"""The rules version from which on an invoice for several dates waits for a request to correct it, and such a
-request of Veltrix itself is for whoever had the invoice before."""
+"""The first rules version in which an invoice for several dates is corrected only on request.
+
+A correction that Veltrix itself requests is addressed to the holder of the previous invoice.
+"""
 
 IN_PARTS: Final = 9
-"""The rules version from which on a correction leaves the lines of tickets that were passed on to their new
-registrations. Before, both cancelled them."""
+"""The first rules version in which a transferred ticket's lines are corrected only by its new registration.
+"""
 
 AFTER_GIVING_BACK: Final = 10
-"""The rules version from which on what is kept has the day that it had on earlier documents, and an invoice
-for several dates waits for a request also after it was cancelled."""
+"""The first rules version in which a cancellation fee keeps the service date of earlier documents.
+
+Since this version, an invoice for several dates also waits for a request after it was cancelled.
+"""
 
 
 @dataclass(frozen=True, slots=True)
-class _Others:
+class _OtherDates:
     """What an invoice says about other dates, and what was paid for them."""
 
     lines: tuple[InvoiceLine, ...] = ()
     paid_minor: int = 0
 
 
-_NO_OTHERS: Final = _Others()
+_NO_OTHER_DATES: Final = _OtherDates()
 
 
 def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
-    """Write an invoice, also after the event was cancelled. One that holds is cancelled before."""
-    found = find_any_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
+    """Issue an invoice, even for a cancelled event. A valid earlier invoice is cancelled first."""
+    registration = find_any_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
     if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
-    if methods.is_test_mode(found):
+    if methods.is_test_mode(registration):
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
     corrects = context.envelope.actor is Actor.SYSTEM and context.state.rules_version >= CORRECTED_ON_REQUEST
-    if len(found.invoices or ()) >= limits.INVOICES_ASKED_MAX and not corrects:
+    if len(registration.invoices or ()) >= limits.INVOICES_ASKED_MAX and not corrects:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
-    after = after_change(context, found)
-    others = _Others(body.others or (), body.others_paid_minor or 0)
-    head = _Head(body.prefix, body.language, after.holder, body.payload, others, body.elsewhere or ())
+    after = after_change(context, registration)
+    others = _OtherDates(body.others or (), body.others_paid_minor or 0)
+    head = _Header(body.prefix, body.language, after.holder, body.payload, others, body.elsewhere or ())
     if corrects:  # the first one is that of the order
-        holder = found.invoices[-1].holder if found.invoices else 1
-        head = replace(head, holder=holder, elsewhere=passed_tickets(found))
-    _write(context.event_state, after, context.now_ms, head, context.state.rules_version)
-    if after.invoices == found.invoices:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")
+        holder = registration.invoices[-1].holder if registration.invoices else 1
+        head = replace(head, holder=holder, elsewhere=passed_tickets(registration))
+    _issue(context.event_state, after, context.now_ms, head, context.state.rules_version)
+    if after.invoices == registration.invoices:
+        return refused(
+            Refusal.NOT_ACTIVE, f"the registration is {registration.status}, and nothing was paid for it"
+        )
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = INVOICE_ISSUED
     return accepted(fact)
 
 
 def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: int) -> None:
-    """Let the registration's invoice say what it has to pay after this fact."""
+    """Correct the registration's invoice if this fact changed the amount to pay."""
     after = fact.registration
     if after is None:
         return
@@ -114,40 +120,44 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
         after.invoices = known.invoices  # an earlier fact of this decision wrote or corrected it
         after.invoice_wish = UNSET
     if after.invoices is UNSET:
-        _write_wished(event, after, now_ms, rules_version)
+        _issue_requested(event, after, now_ms, rules_version)
         return
     last = after.invoices[-1]
     if rules_version >= CORRECTED_ON_REQUEST and is_shared(after):
         return
     if rules_version >= AFTER_GIVING_BACK and was_shared(after):
         return
-    others = _NO_OTHERS if last.cancels or rules_version >= CORRECTED_ON_REQUEST else _copied(last)
+    others = _NO_OTHER_DATES if last.cancels or rules_version >= CORRECTED_ON_REQUEST else _copied_lines(last)
     charged = invoice_lines(event.event, after, last.language, rules_version)
     same = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
-    if not same or (rules_version >= KEPT_IN_PART and _thanks_for_nothing(fact, after, last)):
-        head = _Head(last.prefix, last.language, last.holder, others=others, elsewhere=passed_tickets(after))
-        _write(event, after, now_ms, head, rules_version)
+    if not same or (rules_version >= KEPT_IN_PART and _wrongly_says_paid(fact, after, last)):
+        head = _Header(
+            last.prefix, last.language, last.holder, others=others, elsewhere=passed_tickets(after)
+        )
+        _issue(event, after, now_ms, head, rules_version)
 
 
-def _copied(last: Invoice) -> _Others:
-    """What a correction took over from the invoice before, until rules version 8. That was wrong from an
-    event's thousandth ticket on, which was charged once more with every change. Old logs replay so."""
+def _copied_lines(last: Invoice) -> _OtherDates:
+    """Return the lines that a correction copied from the previous invoice, up to rules version 8.
+
+    From an event's thousandth ticket on, this wrongly charged a ticket again. Old logs must replay that way.
+    """
     lines = tuple(line for line in last.lines if line.ticket_numbers[0] >= LEGACY_INVOICE_DATE_OFFSET)
-    return _Others(lines, last.others_paid_minor or 0)
+    return _OtherDates(lines, last.others_paid_minor or 0)
 
 
-def _thanks_for_nothing(fact: Fact, after: Registration, last: Invoice) -> bool:
-    """Whether the invoice says that it is paid, and that was a mistake."""
+def _wrongly_says_paid(fact: Fact, after: Registration, last: Invoice) -> bool:
+    """Whether the invoice says "paid" although the payment has just been reversed."""
     paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
-    said = not last.cancels and last.paid_minor >= methods.invoice_total_minor(last)
+    says_paid = not last.cancels and last.paid_minor >= methods.invoice_total_minor(last)
     return (
         fact.reason == PAYMENT_REVERSED
-        and said
+        and says_paid
         and paid_minor + (last.others_paid_minor or 0) < methods.invoice_total_minor(last)
     )
 
 
-def _write_wished(event: EventState, after: Registration, now_ms: int, rules_version: int) -> None:
+def _issue_requested(event: EventState, after: Registration, now_ms: int, rules_version: int) -> None:
     """Write the invoice that somebody asked for when they registered, once they have to pay or have paid.
 
     An online payment that nobody completes needs none. The next holder gets none: they did not ask.
@@ -166,15 +176,15 @@ def _write_wished(event: EventState, after: Registration, now_ms: int, rules_ver
     ):
         lines = invoice_lines(event.event, after, wish.language, rules_version)
         if any(line.price_minor for line in lines) and not methods.is_test_mode(after):
-            head = _Head(wish.prefix, wish.language, after.holder, wish.payload)
-            _write(event, after, now_ms, head, rules_version)
+            head = _Header(wish.prefix, wish.language, after.holder, wish.payload)
+            _issue(event, after, now_ms, head, rules_version)
 
 
-def pass_on_invoice(decided: StepResult) -> None:
+def pass_on_invoice(result: StepResult) -> None:
     """Give the invoice of a ticket that was passed on to the ticket's new registration, so that it is
     corrected if the new holder gets the money back, and nobody gets another one for the same ticket."""
-    given = next((fact for fact in decided.facts if fact.kind is FactKind.REGISTRATION_TRANSFERRED), None)
-    received = next((fact for fact in decided.facts if fact.kind is FactKind.REGISTRATION_RECEIVED), None)
+    given = next((fact for fact in result.facts if fact.kind is FactKind.REGISTRATION_TRANSFERRED), None)
+    received = next((fact for fact in result.facts if fact.kind is FactKind.REGISTRATION_RECEIVED), None)
     if given is None or given.previous is None or received is None or received.registration is None:
         return
     before, new = given.previous, received.registration
@@ -200,42 +210,49 @@ def pass_on_invoice(decided: StepResult) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class _Head:
-    """What invoices have apart from what is paid for. A correction has that of the invoice before. The lines
-    of the tickets `elsewhere` are neither cancelled nor written again.
+class _Header:
+    """The data of an invoice apart from its own lines. A correction copies it from the previous invoice.
+
+    `elsewhere` has the numbers of transferred tickets, whose lines are neither cancelled nor issued again.
     """
 
     prefix: str
     language: str
     holder: int
     payload: EncryptedPayload | UnsetType = UNSET
-    others: _Others = _NO_OTHERS
+    others: _OtherDates = _NO_OTHER_DATES
     elsewhere: Sequence[int] = ()
 
 
-def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rules_version: int) -> None:
-    """Add a cancellation of the invoice that holds, and a new one if there is something to pay for."""
-    spec, written, number = event.event.spec, list(after.invoices or ()), event.counters.last_invoice + 1
-    date, holds = _local_date(spec, now_ms), open_invoice(after)
-    lines, others = invoice_lines(event.event, after, head.language, rules_version), head.others
-    before = written if rules_version >= AFTER_GIVING_BACK else []
+def _issue(event: EventState, after: Registration, now_ms: int, head: _Header, rules_version: int) -> None:
+    """Cancel the valid invoice, if any, and issue a new one if there is something to charge."""
+    spec = event.event.spec
+    documents = list(after.invoices or ())
+    number = event.counters.last_invoice + 1
+    date = _local_date(spec, now_ms)
+    valid_invoice = open_invoice(after)
+    lines = invoice_lines(event.event, after, head.language, rules_version)
+    others = head.others
+    before = documents if rules_version >= AFTER_GIVING_BACK else []
     lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), before)
     if rules_version >= IN_PARTS:
-        lines, holds = without_tickets(lines, head.elsewhere), _part_of(holds, head.elsewhere)
-    if holds is not None:
-        cancellation = replace(holds, number=number, date=date, cancels=True, about=holds.name)
+        lines, valid_invoice = without_tickets(lines, head.elsewhere), _part_of(valid_invoice, head.elsewhere)
+    if valid_invoice is not None:
+        cancellation = replace(
+            valid_invoice, number=number, date=date, cancels=True, about=valid_invoice.name
+        )
         cancellation = replace(cancellation, due=UNSET, received=UNSET, payload=UNSET, version=after.version)
-        written.append(cancellation)
+        documents.append(cancellation)
         number += 1
-    replaced = written[-1] if written and written[-1].cancels else None
-    if lines and len(written) < limits.INVOICES_MAX:
+    replaced = documents[-1] if documents and documents[-1].cancels else None
+    if lines and len(documents) < limits.INVOICES_MAX:
         paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
         due_ms = after.hold_deadline_ms if methods.total_minor(after) > paid_minor else None
         paid_minor += others.paid_minor
         owes = total_of(lines) > paid_minor
         if due_ms is None and owes and rules_version >= ALWAYS_DUE:
             due_ms = _due_ms(spec, after, now_ms)
-        written.append(
+        documents.append(
             Invoice(
                 number,
                 head.prefix,
@@ -256,8 +273,8 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
                 partly=UNSET if replaced is None else replaced.partly,
             )
         )
-    after.invoices = tuple(written) or UNSET
-    if written:
+    after.invoices = tuple(documents) or UNSET
+    if documents:
         after.invoice_wish = UNSET
 
 
@@ -267,9 +284,11 @@ def _dated(
     service: tuple[str, str],
     before: Sequence[Invoice],
 ) -> tuple[tuple[InvoiceLine, ...], str, str]:
-    """All lines, and when the service starts and ends. What is kept stays at its time in the documents
-    `before`: a date may have moved since somebody gave it back."""
-    had = {
+    """Return all lines, and the start and end of the service period.
+
+    A fee keeps its date from the documents `before`, because the event may have moved since the cancellation.
+    """
+    earlier_days = {
         ticket_number: line.day
         for each in before
         for line in each.lines
@@ -277,7 +296,7 @@ def _dated(
     }
 
     def day_of(line: InvoiceLine, present: str) -> str:
-        return (had.get(line.ticket_numbers[0]) if line.kept else None) or present
+        return (earlier_days.get(line.ticket_numbers[0]) if line.kept else None) or present
 
     if others:
         lines = (*(replace(line, day=service[0][: len("2031-03-18")]) for line in own), *others)
@@ -292,19 +311,20 @@ def _dated(
     return own, *service
 
 
-def _part_of(holds: Invoice | None, elsewhere: Sequence[int]) -> Invoice | None:
-    """What a registration cancels of the invoice that holds; None if all of it is left to others."""
-    lines = () if holds is None else without_tickets(holds.lines, elsewhere)
-    if holds is None or not lines:
+def _part_of(invoice: Invoice | None, elsewhere: Sequence[int]) -> Invoice | None:
+    """Return the part of the valid invoice that this registration cancels, or None if no line is its own."""
+    lines = () if invoice is None else without_tickets(invoice.lines, elsewhere)
+    if invoice is None or not lines:
         return None
-    return replace(holds, lines=lines, partly=holds.received is True or lines != holds.lines or UNSET)
+    return replace(invoice, lines=lines, partly=invoice.received is True or lines != invoice.lines or UNSET)
 
 
-def _due_ms(spec: EventSpec, found: Registration, now_ms: int) -> int | None:
+def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
     """Until when to pay for places that are not held. None if they are paid at the door."""
-    if found.payment is UNSET or found.payment.method is PaymentMethod.AT_DOOR:
+    if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
-    transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.planned_start_ms()
+    transfer = None if spec.payment is None else spec.payment.transfer
+    starts_ms = spec.planned_start_ms()
     return max(now_ms, starts_ms) if transfer is None else methods.due_ms(transfer, now_ms, starts_ms)
 
 

@@ -1,4 +1,7 @@
-"""Keeps with a registration's money where it came from, so that it can be given back the same way."""
+"""Adds payments and refunds to a registration's `Payment`, for the frozen rules versions 6 to 10.
+
+Each amount is stored with its source, so that it can be refunded the same way.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +17,14 @@ from veltrix.domain.rules.legacy.payers import first_of, sum_minor, without_part
 from veltrix.domain.values import replace
 
 DATED_MONEY: Final = 7
-"""The rules version from which on it is known when money came, and what was given back."""
+"""The first rules version that records the time of each payment, and a list of refunds."""
 
 
 def with_money(payment: Payment, arrived: Money) -> Payment:
-    """The payment with money that arrived. Several amounts of one bank transfer are one entry. If the
-    money is dated, only its reference tells that."""
+    """Return the payment with `arrived` added. Amounts with the same source and reference are merged.
+
+    Dated money without a reference is never merged.
+    """
     money = list(payment.money or ())
     for index, each in enumerate(money):
         same = (each.source, each.reference) == (arrived.source, arrived.reference)
@@ -34,10 +39,10 @@ def with_money(payment: Payment, arrived: Money) -> Payment:
 def without_money(
     payment: Payment, amount_minor: int, reference: str = "", first: Iterable[Money] = ()
 ) -> tuple[Payment, list[Money]]:
-    """The payment less this amount, and where that came from.
+    """Deduct an amount. Return the reduced payment and the parts that were deducted.
 
-    It is taken from the parts in `first`, then from the payment with this reference, then from the newest,
-    and last from money whose source is not known.
+    The amount is taken from the parts in `first`, then from the payment with this reference, then from the
+    newest, and last from money of unknown source.
     """
     payment, parts = without_parts(payment, first_of(first, amount_minor))
     if parts:
@@ -79,7 +84,7 @@ def without_returned(payment: Payment, amount_minor: int, reference: str) -> Pay
 
 
 def with_returned(payment: Payment, given_back: Money) -> Payment:
-    """The payment with what was given back. After very many refunds the last ones are one entry."""
+    """Return the payment with a refund listed. If the list is full, the refund joins the last entry."""
     returned = list(payment.returned or ())
     if len(returned) >= limits.MONEY_SOURCES_MAX:
         last = returned.pop()

@@ -1,7 +1,7 @@
-"""The steps of rules version 7 for online payment.
+"""Frozen steps of rules version 7 for online payment.
 
-Somebody who owes money begins a payment at the organizer's provider. While it can still be completed, the
-places stay held: the provider closes it first, and only then the hold ends.
+A buyer opens a payment at the organizer's provider. While that payment can still be completed, the seats stay
+held: the hold ends only after the provider has closed the payment.
 """
 
 from __future__ import annotations
@@ -53,69 +53,73 @@ from veltrix.domain.rules.legacy.steps.test_mode import becomes_real, in_test_mo
 from veltrix.domain.values import replace
 
 OWED_TOLD: Final = 8
-"""The rules version from which on people are told of a refund that the organizer still has to send."""
+"""The first rules version that notifies buyers of a refund that the organizer has yet to send."""
 
-_ENDED = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED})
+_EXPIRY_FACTS = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED})
 
 
 def open_payment(context: Context, body: OpenPayment) -> StepResult:
-    """Begin a payment of what the places cost and is not paid. There is one at a time.
+    """Open an online payment for the amount due. A registration has one open payment at a time.
 
-    Veltrix repeats the command if people had to wait until the provider took the payment: then they have some
-    time to make it, also if their hold has ended meanwhile."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
+    Veltrix repeats the command if the buyer had to wait for the provider. The repeat extends the hold, so
+    that the buyer has time to pay.
+    """
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
     terms = context.event.spec.payment
-    if is_incomplete(found) and body.booking != found.booking:
+    if is_incomplete(registration) and body.booking != registration.booking:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")
     if terms is None or terms.online is None:
         return refused(Refusal.PAYMENT_REFUSED, "online payment is not offered")
     if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not pay for the registration")
-    mixture = mixture_refused(found, test_mode=body.test_mode is True)
+    mixture = mixture_refused(registration, test_mode=body.test_mode is True)
     if mixture is not None:
         return mixture
-    payment = settling.payment_of(found)
+    payment = settling.payment_of(registration)
     if payment.opened is not UNSET:
         if payment.opened.id == body.payment:
-            return accepted() if context.envelope.actor is not Actor.SYSTEM else _held_longer(context, found)
+            return (
+                accepted()
+                if context.envelope.actor is not Actor.SYSTEM
+                else _extend_hold_for_payment(context, registration)
+            )
         return refused(Refusal.PAYMENT_REFUSED, f"{payment.opened.id} can still be paid")
-    due_minor = methods.total_minor(found) - payment.paid_minor
+    due_minor = methods.total_minor(registration) - payment.paid_minor
     if due_minor <= 0:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
-    if found.hold_deadline_ms is not None and found.hold_deadline_ms <= context.now_ms:
+    if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
     opened = OpenedPayment(body.payment, due_minor)
     if context.state.rules_version >= settling.ONLY_AS_ASKED:
-        opened = replace(opened, not_for=settling.passed_on_tickets(found) or UNSET)
-    after = after_change(context, found, payment=replace(payment, opened=opened))
+        opened = replace(opened, not_for=settling.passed_on_tickets(registration) or UNSET)
+    after = after_change(context, registration, payment=replace(payment, opened=opened))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = PAYMENT_OPENED
     return accepted(fact)
 
 
 def open_payment_8(context: Context, body: OpenPayment) -> StepResult:
-    """As before. A payment that was closed meanwhile does not begin again for those who need more time:
-    nobody would close it any more."""
-    found = context.event_state.registrations.get(body.registration)
-    if body.longer and found is not None:
-        opened = settling.payment_of(found).opened
+    """Open a payment as in version 7, but never reopen a closed one, which nobody would close again."""
+    registration = context.event_state.registrations.get(body.registration)
+    if body.longer and registration is not None:
+        opened = settling.payment_of(registration).opened
         if opened is UNSET or opened.id != body.payment:
             return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} cannot be paid any more")
     return open_payment(context, body)
 
 
-def _held_longer(context: Context, found: Registration) -> StepResult:
+def _extend_hold_for_payment(context: Context, registration: Registration) -> StepResult:
     """Hold the places long enough to pay now."""
     until_ms = context.now_ms + limits.PAYMENT_LEAST_S * 1000
     until_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
-    if found.hold_deadline_ms is None or found.hold_deadline_ms >= until_ms:
+    if registration.hold_deadline_ms is None or registration.hold_deadline_ms >= until_ms:
         return accepted()
-    payment = settling.payment_of(found)
+    payment = settling.payment_of(registration)
     assert payment.opened is not UNSET, "it is paid now"
     opened = replace(payment.opened, closing_until_ms=UNSET)
-    after = after_change(context, found, payment=replace(payment, opened=opened))
+    after = after_change(context, registration, payment=replace(payment, opened=opened))
     _hold_until(after, until_ms)
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
     fact.reason = PAYMENT_OPENED
@@ -124,15 +128,17 @@ def _held_longer(context: Context, found: Registration) -> StepResult:
 
 def close_payment(context: Context, body: ClosePayment) -> StepResult:
     """Forget a payment that was not made. If its hold is only waiting for that, it ends now."""
-    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event
-    if found is None or found.event != context.event.id:
+    registration = context.event_state.registrations.get(body.registration)  # also of a cancelled event
+    if registration is None or registration.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the payment provider closes payments")
-    opened = settling.payment_of(found).opened
+    opened = settling.payment_of(registration).opened
     if opened is UNSET or opened.id != body.payment:
         return accepted()
-    after = after_change(context, found, payment=replace(settling.payment_of(found), opened=UNSET))
+    after = after_change(
+        context, registration, payment=replace(settling.payment_of(registration), opened=UNSET)
+    )
     if opened.closing_until_ms is not UNSET:
         _hold_until(after, context.now_ms)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
@@ -141,104 +147,124 @@ def close_payment(context: Context, body: ClosePayment) -> StepResult:
 
 
 def record_payment(context: Context, body: RecordPayment) -> StepResult:
-    """Record money as before, and say what goes back. The online payment that it answers is over."""
-    found = context.event_state.registrations.get(body.registration)
-    if found is not None and found.status is RegistrationStatus.DELETED:
+    """Record a payment as in version 6, set each fact's reason, and close the matching online payment."""
+    registration = context.event_state.registrations.get(body.registration)
+    if registration is not None and registration.status is RegistrationStatus.DELETED:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     test_mode = body.test_mode is True
-    real = found is not None and becomes_real(context, found, body)
-    checked = found is not None and body.amount_minor >= 0 and not real
-    mixture = mixture_refused(found, test_mode=test_mode) if found is not None and checked else None
-    if mixture is not None and not context.by_registrant:
-        return mixture
-    decided = settling.record_payment(context, body)
-    for fact in decided.facts:
+    leaves_test_mode = registration is not None and becomes_real(context, registration, body)
+    modes_must_match = registration is not None and body.amount_minor >= 0 and not leaves_test_mode
+    mode_mismatch = (
+        mixture_refused(registration, test_mode=test_mode)
+        if registration is not None and modes_must_match
+        else None
+    )
+    if mode_mismatch is not None and not context.by_registrant:
+        return mode_mismatch
+    result = settling.record_payment(context, body)
+    for fact in result.facts:
         after = fact.registration
         if after is None or after.payment is UNSET:
             continue
         if body.refund_failed:
             after.payment = without_returned(after.payment, body.amount_minor, body.reference)
-        if (
-            body.mistaken or body.moved
-        ) and found is not None:  # nothing went back, so nobody reads that it did
-            after.payment = replace(after.payment, returned=settling.payment_of(found).returned)
+        is_correction = body.mistaken or body.moved
+        if is_correction and registration is not None:  # no money was refunded, so no refund is listed
+            after.payment = replace(after.payment, returned=settling.payment_of(registration).returned)
             if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
                 fact.reason = DATE_CHANGED if body.moved else PAYMENT_REVERSED
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason is None:
-            fact.reason = REFUND if body.amount_minor < 0 else REFUND_FAILED if body.refund_failed else None
+            if body.amount_minor < 0:
+                fact.reason = REFUND
+            elif body.refund_failed:
+                fact.reason = REFUND_FAILED
         if fact.kind is FactKind.REGISTRATION_CONFIRMED and context.event.status is EventStatus.CANCELLED:
             fact.reason = PAID_AFTER_EVENT_CANCELLED
         if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
             after.payment = replace(after.payment, opened=UNSET)
-    return in_test_mode(decided) if test_mode else made_real(decided, body.registration) if real else decided
+    if test_mode:
+        return in_test_mode(result)
+    if leaves_test_mode:
+        return made_real(result, body.registration)
+    return result
 
 
 def return_money(context: Context, body: ReturnMoney) -> StepResult:
-    """Keep nothing of places that were lost or given back, unless it was decided before how much is kept. Of
-    a cancelled event, nothing is kept. Or take a part off the price of places that stay valid. What was paid
-    online then goes back by itself."""
-    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event
-    if found is None or found.event != context.event.id:
+    """Apply the organizer's decision on money: retain it, refund a percentage, or refund it in full.
+
+    A full refund covers expired and cancelled tickets whose fee is undecided, or all tickets of a cancelled
+    event. A percentage lowers the price of tickets that stay valid. Online payments are refunded
+    automatically.
+    """
+    registration = context.event_state.registrations.get(body.registration)  # also of a cancelled event
+    if registration is None or registration.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer decides what goes back")
-    if found.payment is UNSET:
+    if registration.payment is UNSET:
         return accepted()
     cancelled = context.event.status is EventStatus.CANCELLED
     late = context.state.rules_version >= LATE_MONEY
     if body.keep:
-        binds = context.state.rules_version >= PROMISES_KEPT
-        tickets = with_rest_kept(
-            found, promised_for_gone(context.event.spec, found) if binds else None, late=late
-        )
+        promised_percent = None
+        if context.state.rules_version >= PROMISES_KEPT:
+            promised_percent = promised_for_gone(context.event.spec, registration)
+        tickets = with_rest_kept(registration, promised_percent, late=late)
     elif body.percent is not UNSET and not cancelled:
-        tickets = with_less_to_pay(found, body.percent)
+        tickets = with_less_to_pay(registration, body.percent)
     else:
-        tickets = with_money_returned(found, cancelled=cancelled, late=late)
-    if tickets == found.items:
+        tickets = with_money_returned(registration, cancelled=cancelled, late=late)
+    if tickets == registration.items:
         return accepted()
-    after = after_change(context, found, items=tickets)
+    after = after_change(context, registration, items=tickets)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
-    tells = context.state.rules_version >= OWED_TOLD and is_owed_by_organizer(after)
-    fact.reason = MONEY_KEPT if body.keep else REFUND_OWED if tells else REFUND_DECIDED
+    announces_refund = context.state.rules_version >= OWED_TOLD and is_owed_by_organizer(after)
+    if body.keep:
+        fact.reason = MONEY_KEPT
+    elif announces_refund:
+        fact.reason = REFUND_OWED
+    else:
+        fact.reason = REFUND_DECIDED
     return accepted(fact)
 
 
 def expire_hold(context: Context, body: ExpireHold) -> StepResult:
-    """End a hold once its time is over and no online payment for it can be completed any more. If nobody says
-    so, such as after its record was lost, the hold ends a day later."""
-    decided = settling.expire_hold(context, body)
-    found = context.event_state.registrations.get(body.registration)
-    if found is None or found.payment is UNSET or found.payment.opened is UNSET:
-        return decided
+    """End an overdue hold, unless its online payment can still be completed.
+
+    If the payment is never reported as closed, the hold ends after `PAYMENT_CLOSING_DAYS_MAX`.
+    """
+    result = settling.expire_hold(context, body)
+    registration = context.event_state.registrations.get(body.registration)
+    if registration is None or registration.payment is UNSET or registration.payment.opened is UNSET:
+        return result
     until_ms = context.now_ms + limits.PAYMENT_CLOSING_S * 1000
     until_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
-    if until_ms <= context.now_ms or not any(fact.kind in _ENDED for fact in decided.facts):
-        return decided
-    opened = found.payment.opened
+    if until_ms <= context.now_ms or not any(fact.kind in _EXPIRY_FACTS for fact in result.facts):
+        return result
+    opened = registration.payment.opened
     if opened.closing_until_ms is UNSET:
         last_ms = context.now_ms + limits.PAYMENT_CLOSING_DAYS_MAX * limits.DAY_MS
         opened = replace(opened, closing_until_ms=last_ms)
     elif opened.closing_until_ms <= context.now_ms:
-        _forget_opened(decided)
-        return decided
-    after = after_change(context, found, payment=replace(found.payment, opened=opened))
+        _forget_opened(result)
+        return result
+    after = after_change(context, registration, payment=replace(registration.payment, opened=opened))
     _hold_until(after, until_ms)
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
     fact.reason = PAYMENT_OPENED
     return accepted(fact)
 
 
-def _forget_opened(decided: StepResult) -> None:
+def _forget_opened(result: StepResult) -> None:
     """Let people begin another payment."""
-    for fact in decided.facts:
+    for fact in result.facts:
         after = fact.registration
         if after is not None and after.payment is not UNSET:
             after.payment = replace(after.payment, opened=UNSET)
 
 
 def _hold_until(after: Registration, until_ms: int) -> None:
-    """Let the hold end at this time; of a confirmed registration, that of the add-ons which ends first."""
+    """Set the end of the hold. For a confirmed registration, set that of the add-ons that expire first."""
     if after.status is RegistrationStatus.HELD:
         after.hold_number += 1
         after.hold_deadline_ms = until_ms

@@ -1,8 +1,8 @@
-"""The steps of rules version 6 for tickets that were passed on.
+"""Frozen steps of rules version 6 for ticket transfers.
 
-A ticket becomes a registration of its own. Only while a party waits, its tickets stay together, because they
-get their seats together and have one place in line. Then the giver stays the contact, and keeps only what is
-theirs.
+A transferred ticket becomes a registration of its own. On the waitlist, however, the tickets of one
+registration (a party) stay together, because they share one position. The giver then remains the contact, but
+cannot cancel the transferred tickets.
 """
 
 from __future__ import annotations
@@ -27,38 +27,42 @@ def transfer(context: Context, body: Transfer) -> StepResult:
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
-    """Cancel as before, but a contact cannot return tickets that were passed on and stayed in the party."""
-    decided = since_4.cancel(context, body)
-    found = context.event_state.registrations.get(body.registration)
-    if (
-        not decided.facts
-        or found is None
-        or not context.by_registrant
-        or context.envelope.ticket_number is not None
-    ):
-        return decided
-    others = _of_others(found)
-    if not others:
-        return decided
+    """Cancel as in version 4, but a contact cannot cancel transferred tickets that stayed in the party."""
+    result = since_4.cancel(context, body)
+    registration = context.event_state.registrations.get(body.registration)
+    by_contact = context.by_registrant and context.envelope.ticket_number is None
+    if not result.facts or registration is None or not by_contact:
+        return result
+    transferred_numbers = _transferred_numbers(registration)
+    if not transferred_numbers:
+        return result
     if body.ticket_number is not None:
-        if body.ticket_number in others:
+        if body.ticket_number in transferred_numbers:
             return refused(Refusal.UNKNOWN_TICKET, f"ticket {body.ticket_number} was passed on")
-        return decided
-    own = [ticket for ticket in found.active_tickets() if ticket.number not in others]
-    if not own:
+        return result
+    own_tickets = [
+        ticket for ticket in registration.active_tickets() if ticket.number not in transferred_numbers
+    ]
+    if not own_tickets:
         return accepted()
-    after = after_change(context, found)
-    after.items = tuple(replace(ticket, active=False) if ticket in own else ticket for ticket in found.items)
-    numbers = {ticket.number for ticket in own}
-    set_kept(context.event.spec, found, after, numbers, context.now_ms)
-    fact = context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=own[0].number)
+    after = after_change(context, registration)
+    after.items = tuple(
+        replace(ticket, active=False) if ticket in own_tickets else ticket for ticket in registration.items
+    )
+    numbers = {ticket.number for ticket in own_tickets}
+    set_kept(context.event.spec, registration, after, numbers, context.now_ms)
+    fact = context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=own_tickets[0].number)
     return after_repricing(context, fact)
 
 
-def _of_others(found: Registration) -> set[int]:
+def _transferred_numbers(registration: Registration) -> set[int]:
     """The tickets that were passed on and stayed in the party, with their add-ons."""
     tickets = {
-        ticket.number for ticket in found.tickets() if ticket.person is not UNSET and ticket.is_transferred
+        ticket.number
+        for ticket in registration.tickets()
+        if ticket.person is not UNSET and ticket.is_transferred
     }
-    addons = {ticket.number for ticket in found.items if ticket.addon and ticket.addon.ticket in tickets}
+    addons = {
+        ticket.number for ticket in registration.items if ticket.addon and ticket.addon.ticket in tickets
+    }
     return tickets | addons

@@ -1,7 +1,7 @@
-"""The steps of rules version 4 for holds and payments.
+"""Frozen steps of rules version 4 for holds and payments.
 
-What is paid by bank transfer is held until it is paid: first the tickets, then the add-ons that came later.
-Only organizers record payments.
+An order that is paid by bank transfer is held until the money arrives. Money pays for the tickets first, then
+for add-ons that were chosen later. Only organizers record payments.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ from veltrix.domain.rules.legacy.steps.common import after_change, find_registra
 from veltrix.domain.values import replace
 
 LATE_MONEY: Final = 8
-"""The rules version from which on organizers decide about money that came after the time to pay."""
+"""The first rules version in which organizers decide about money that arrived after the hold expired."""
 
 
 def payment_refused(context: Context, body: Register) -> StepResult | None:
@@ -79,8 +79,11 @@ def _offered(context: Context) -> list[PaymentMethod]:
 
 
 def payment_of(context: Context, body: Register) -> Payment | UnsetType:
-    """How the registration is paid: as asked, or else the first way that the event offers. After the time for
-    transfers only organizers register people who owe one."""
+    """Return the requested payment method, or else the first one offered.
+
+    Once bank transfers are no longer offered, only organizers get here, and their orders are paid by
+    transfer.
+    """
     spec = context.event.spec
     if spec.payment is None:
         return UNSET
@@ -95,38 +98,40 @@ def payment_of(context: Context, body: Register) -> Payment | UnsetType:
 def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     """Confirm a hold, or the held add-ons of a confirmed registration. What is paid by bank transfer is
     confirmed by the organizer."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.hold_deadline_ms is None:
-        if found.status is RegistrationStatus.CONFIRMED and found.hold_number:
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.hold_deadline_ms is None:
+        if registration.status is RegistrationStatus.CONFIRMED and registration.hold_number:
             return accepted()
-        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
-    if context.by_registrant and _organizer_confirms(context, found):
+        return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
+    if context.by_registrant and _organizer_confirms(context, registration):
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
     if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
-    after = after_change(context, found, status=RegistrationStatus.CONFIRMED)
-    after.external_ref = body.external_ref or found.external_ref
+    after = after_change(context, registration, status=RegistrationStatus.CONFIRMED)
+    after.external_ref = body.external_ref or registration.external_ref
     after.set_tickets(
-        tuple(ticket if ticket.held_until_ms is None else given_addon(ticket) for ticket in found.items)
+        tuple(
+            ticket if ticket.held_until_ms is None else given_addon(ticket) for ticket in registration.items
+        )
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
 
 def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold before it expires. A ticket's link does not give access to the other tickets."""
-    decided = before.release_hold(context, body)
-    if decided.refusal is None and context.envelope.ticket_number is not None:
+    result = before.release_hold(context, body)
+    if result.refusal is None and context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
-    return decided
+    return result
 
 
-def _organizer_confirms(context: Context, found: Registration) -> bool:
+def _organizer_confirms(context: Context, registration: Registration) -> bool:
     spec = context.event.spec
     return (
         spec.payment is not None
-        or found.payment is not UNSET  # the event had payment terms when they registered
+        or registration.payment is not UNSET  # the event had payment terms when they registered
         or (spec.holds is not None and not spec.holds.registrant_may_confirm)
     )
 
@@ -134,45 +139,49 @@ def _organizer_confirms(context: Context, found: Registration) -> bool:
 def extend_hold(context: Context, body: ExtendHold) -> StepResult:
     """Extend an active hold: of the registration, and of its add-ons. No deadline becomes earlier, unless the
     event ends before it."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.hold_deadline_ms is None:
-        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.hold_deadline_ms is None:
+        return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
     until_ms = context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000
 
     def extended(deadline_ms: int) -> int:
         return hold_end_ms(context.event_state, max(deadline_ms, until_ms), context.state.rules_version)
 
-    after = _with_ends(context, found, extended)
+    after = _with_ends(context, registration, extended)
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
 
 
 def correct_hold(context: Context, body: CorrectHold) -> StepResult:
-    """Move the deadlines of a hold that was made in what is the future again, also those of its add-ons."""
-    found = context.event_state.registrations.get(body.registration)
+    """Correct the deadlines of a hold and its add-ons that were set while the clock was wrongly ahead."""
+    registration = context.event_state.registrations.get(body.registration)
     if (
-        found is None
-        or found.hold_deadline_ms is None
-        or found.hold_number != body.hold_number
-        or found.changed_ms <= context.now_ms
+        registration is None
+        or registration.hold_deadline_ms is None
+        or registration.hold_number != body.hold_number
+        or registration.changed_ms <= context.now_ms
     ):
         return accepted()
     after = _with_ends(
-        context, found, lambda until_ms: before.corrected_end_ms(context, found, until_ms, body.ahead_ms)
+        context,
+        registration,
+        lambda until_ms: before.corrected_end_ms(context, registration, until_ms, body.ahead_ms),
     )
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
     fact.reason = CLOCK_CORRECTED
     return accepted(fact)
 
 
-def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int], int]) -> Registration:
+def _with_ends(
+    context: Context, registration: Registration, new_end_ms: Callable[[int], int]
+) -> Registration:
     """The registration, with another end of its hold and of each held add-on."""
-    after = after_change(context, found)
-    if found.status is RegistrationStatus.HELD and found.hold_deadline_ms is not None:
+    after = after_change(context, registration)
+    if registration.status is RegistrationStatus.HELD and registration.hold_deadline_ms is not None:
         after.hold_number += 1
-        after.hold_deadline_ms = new_end_ms(found.hold_deadline_ms)
-    tickets = list(found.items)
+        after.hold_deadline_ms = new_end_ms(registration.hold_deadline_ms)
+    tickets = list(registration.items)
     for index, ticket in enumerate(tickets):
         if ticket.addon and ticket.held_until_ms is not None:
             tickets[index] = replace(
@@ -184,28 +193,28 @@ def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int]
 
 def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End a hold once its time is over: of the registration, or only of its add-ons if it is confirmed."""
-    found = context.event_state.registrations.get(body.registration)
+    registration = context.event_state.registrations.get(body.registration)
     if (
-        found is None
-        or found.status is not RegistrationStatus.CONFIRMED
-        or found.hold_number != body.hold_number
-        or found.hold_deadline_ms is None
+        registration is None
+        or registration.status is not RegistrationStatus.CONFIRMED
+        or registration.hold_number != body.hold_number
+        or registration.hold_deadline_ms is None
     ):
         return before.expire_hold(context, body)
 
     def left_ms(until_ms: int) -> int:
         return hold_end_ms(context.event_state, until_ms, context.state.rules_version) - context.now_ms
 
-    first_ms = left_ms(found.hold_deadline_ms)
+    first_ms = left_ms(registration.hold_deadline_ms)
     if first_ms > 0:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {first_ms} ms more")
-    after = after_change(context, found)
+    after = after_change(context, registration)
     after.set_tickets(
         tuple(
             ticket
             if ticket.held_until_ms is None or left_ms(ticket.held_until_ms) > 0
             else expired_addon(ticket)
-            for ticket in found.items
+            for ticket in registration.items
         )
     )
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
@@ -217,31 +226,33 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     If it arrives after the hold has ended, people get the places that are still free and that nobody waits
     for. For the others, a refund is owed.
     """
-    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event, for refunds
-    if found is None or found.event != context.event.id:
+    registration = context.event_state.registrations.get(
+        body.registration
+    )  # also of a cancelled event, for refunds
+    if registration is None or registration.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
-    payment = found.payment if found.payment is not UNSET else Payment(PaymentMethod.TRANSFER)
+    payment = registration.payment if registration.payment is not UNSET else Payment(PaymentMethod.TRANSFER)
     paid_minor = payment.paid_minor + body.amount_minor
     if not 0 <= paid_minor <= limits.PRICE_MAX_MINOR * limits.TICKETS_PER_REGISTRATION_MAX:
         return refused(Refusal.PAYMENT_REFUSED, f"{payment.paid_minor} is paid; {body.amount_minor} is not")
-    after = after_change(context, found, payment=replace(payment, paid_minor=paid_minor))
-    after.external_ref = body.reference or found.external_ref
+    after = after_change(context, registration, payment=replace(payment, paid_minor=paid_minor))
+    after.external_ref = body.reference or registration.external_ref
     return accepted(after_payment(context, after, body.amount_minor, body.person))
 
 
 def after_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Fact:
     """The fact that follows from this registration's new balance, after so much was paid."""
-    kind, reason, free = FactKind.REGISTRATION_PAYMENT_RECORDED, None, context.event_state.free_seats()
+    kind = FactKind.REGISTRATION_PAYMENT_RECORDED
+    reason = None
+    free = context.event_state.free_seats()
     if is_paid(after):
         kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
     elif amount_minor > 0 and can_return(context, after, person):
-        kind, after.status, reason = (
-            FactKind.REGISTRATION_CONFIRMED,
-            RegistrationStatus.CONFIRMED,
-            LATE_PAYMENT,
-        )
+        kind = FactKind.REGISTRATION_CONFIRMED
+        after.status = RegistrationStatus.CONFIRMED
+        reason = LATE_PAYMENT
         after.items = tuple(
             expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.items
         )
@@ -259,8 +270,9 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
 
 
 def after_repricing(context: Context, fact: Fact) -> StepResult:
-    """This fact about other tickets or prices. What the money is enough for now is no longer held: add-ons at
-    once, a whole registration by a second fact.
+    """Accept a fact that changed tickets or prices, and confirm what the paid money now covers.
+
+    Add-ons are confirmed within the fact, and a whole registration by a second fact.
     """
     after = fact.registration
     assert after is not None
@@ -279,31 +291,37 @@ def is_paid(held: Registration) -> bool:
     return held.payment.paid_minor >= owed_first(held)
 
 
-def owed_first(found: Registration) -> int:
-    """What all its places cost but the add-ons that are held, and what is kept of those given back."""
+def owed_first(registration: Registration) -> int:
+    """Return what must be paid before any held add-on: all other places, and the cancellation fees."""
     price_minor = sum(
-        ticket.price_minor for ticket in found.items if ticket.has_place and ticket.held_until_ms is None
+        ticket.price_minor
+        for ticket in registration.items
+        if ticket.has_place and ticket.held_until_ms is None
     )
-    return price_minor + methods.kept_minor(found)
+    return price_minor + methods.kept_minor(registration)
 
 
-def can_return(context: Context, found: Registration, person: str) -> bool:
+def can_return(context: Context, registration: Registration, person: str) -> bool:
     """Whether an expired registration can have its tickets again: they are paid and free, and nobody waits
     for them."""
-    event, tickets = context.event_state, found.tickets()
-    if found.status is not RegistrationStatus.EXPIRED or found.payment is UNSET or person != found.person:
+    event, tickets = context.event_state, registration.tickets()
+    if (
+        registration.status is not RegistrationStatus.EXPIRED
+        or registration.payment is UNSET
+        or person != registration.person
+    ):
         return False
-    if found.visit is not UNSET:  # its pass has the visit again
+    if registration.visit is not UNSET:  # its pass has the visit again
         return False
     if event.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return False
     if context.now_ms >= event.event.spec.planned_end_ms() or person_refused(context, person, len(tickets)):
         return False
-    if found.payment.paid_minor < sum(ticket.price_minor for ticket in tickets):
+    if registration.payment.paid_minor < sum(ticket.price_minor for ticket in tickets):
         return False
     uses = Counter(ticket.code for ticket in tickets if ticket.code is not UNSET)
-    if found.access_code is not None:
-        uses[found.access_code] += 1
+    if registration.access_code is not None:
+        uses[registration.access_code] += 1
     for name, count in uses.items():
         code = find_code(event.event.spec, name)
         most = None if code is None else code.uses
@@ -314,15 +332,15 @@ def can_return(context: Context, found: Registration, person: str) -> bool:
 
 
 def _with_paid_addons(
-    context: Context, found: Registration, free: dict[str, int] | None = None
+    context: Context, registration: Registration, free: dict[str, int] | None = None
 ) -> tuple[Ticket, ...]:
     """The tickets of a registration. If it is confirmed, it has the add-ons that its money is enough for, in
     their order: those that are held, and with `free` seats also those whose hold has ended.
     """
-    if found.payment is UNSET or found.status is not RegistrationStatus.CONFIRMED:
-        return found.items
-    left_minor = found.payment.paid_minor - owed_first(found)
-    tickets = list(found.items)
+    if registration.payment is UNSET or registration.status is not RegistrationStatus.CONFIRMED:
+        return registration.items
+    left_minor = registration.payment.paid_minor - owed_first(registration)
+    tickets = list(registration.items)
     for index, ticket in enumerate(tickets):
         if ticket.addon is UNSET or ticket.price_minor > left_minor:
             continue

@@ -1,4 +1,4 @@
-"""Prices that people choose themselves, for tickets that allow it."""
+"""Frozen steps of rules version 7 for ticket types whose price the buyer chooses."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import limits
 
 CHOSEN_PRICES: Final = 7
-"""The rules version from which on people can choose what they pay."""
+"""The first rules version in which buyers can choose a price."""
 
 
 def price_refused(context: Context, body: Register) -> StepResult | None:

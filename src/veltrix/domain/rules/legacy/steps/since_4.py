@@ -1,7 +1,7 @@
-"""The steps for registrations since rules version 4: add-ons, guests, and codes for single ticket types.
+"""Frozen steps of rules version 4, which introduced add-ons, guests, and codes for single ticket types.
 
-People wait only for the pools that are short. Holds and payments are in `payments.py`, steps that did not
-change in `until_3.py`. Each step checks its refusals in the order of precedence.
+An order waits only for the pools that lack seats. Holds and payments are in `payments.py`, and unchanged
+steps in `until_3.py`. Each step checks its refusals in the order of precedence.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ from veltrix.domain.values import replace
 
 CONFIRMED_ONLY: Final = frozenset({RegistrationStatus.CONFIRMED})
 _UNPAID_LAST: Final = 7
-"""The rules version from which on held add-ons keep no money when a ticket is passed on."""
+"""The first rules version in which held add-ons retain no money when a ticket is transferred."""
 
 
 def register(context: Context, body: Register) -> StepResult:
@@ -148,16 +148,16 @@ def _seat_newcomer(context: Context, body: Register) -> Fact:
 
 def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A new registration with its add-ons, which get places only if the tickets do."""
-    made = before.new_registration(context, body, status)
-    set_chosen_prices(context, body, made.items)
+    newcomer = before.new_registration(context, body, status)
+    set_chosen_prices(context, body, newcomer.items)
     if body.visit is not UNSET:  # only since version 7
-        set_visit(body.visit, made)
+        set_visit(body.visit, newcomer)
     if context.state.rules_version >= INVOICES:
-        made.invoice_wish = body.invoice
+        newcomer.invoice_wish = body.invoice
     if context.event.spec.payment is not None:
-        made.payment = payment_of(context, body)
+        newcomer.payment = payment_of(context, body)
     if body.guests is not UNSET:
-        for ticket, guest in zip(made.items, body.guests, strict=False):
+        for ticket, guest in zip(newcomer.items, body.guests, strict=False):
             if guest is not None:
                 ticket.payload, ticket.person = guest.payload, guest.person
     if body.addons is not UNSET:
@@ -166,18 +166,18 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
             free = context.event_state.free_seats()
             for pool, count in context.event_state.need_of(body.ticket_types):
                 free[pool] -= count
-        made.items += tuple(chosen_addons(context, made.items, body, free))
+        newcomer.items += tuple(chosen_addons(context, newcomer.items, body, free))
     if body.access_code is not None and context.event.spec.codes_by_ticket_type:
-        made.access_code = None  # it counts for each ticket instead
+        newcomer.access_code = None  # it counts for each ticket instead
         code = find_code(context.event.spec, body.access_code)
         if code is not None:
-            _use_code(context, code, made)
-    return made
+            _use_code(context, code, newcomer)
+    return newcomer
 
 
-def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
+def _use_code(context: Context, code: AccessCode, newcomer: Registration) -> None:
     """Use a code for as many tickets as it has uses left. Those that need it come first."""
-    attendees = [[ticket, *addon_tickets(made, ticket.number)] for ticket in made.tickets()]
+    attendees = [[ticket, *addon_tickets(newcomer, ticket.number)] for ticket in newcomer.tickets()]
     covered = [
         tickets for tickets in attendees if any(code.applies_to((ticket.ticket_type,)) for ticket in tickets)
     ]
@@ -197,41 +197,41 @@ def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
 def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
     """Add an add-on to a ticket: with a place, or in line for one."""
     closed = closed_to(context) if context.by_registrant else None
-    found = closed or find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = closed or find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    ticket = _ticket(context, found, body.ticket_number)
+    ticket = _accessible_ticket(context, registration, body.ticket_number)
     if ticket is None:
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
     event, code = context.event_state, ticket_code(context, ticket)
     refusal = offer_refused(context, body.ticket_type, code)
     if refusal is not None:
         return refusal
-    theirs = [item.ticket_type for item in addon_tickets(found, ticket.number)]
-    conflict = addon_conflict(context, ticket.ticket_type, theirs, body.ticket_type)
+    existing_addons = [item.ticket_type for item in addon_tickets(registration, ticket.number)]
+    conflict = addon_conflict(context, ticket.ticket_type, existing_addons, body.ticket_type)
     if conflict is not None:
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-    free = event.free_seats() if found.status in SEATED else None
+    free = event.free_seats() if registration.status in SEATED else None
     status = addon_status(context, event.need_of((body.ticket_type,)), free)
     if status is AddOnStatus.FULL:
         return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
-    item = _new_addon(context, found, ticket, body.ticket_type, code)
+    item = _new_addon(context, registration, ticket, body.ticket_type, code)
     item.addon = AddOn(ticket.number, context.arrival, status)
     if status is AddOnStatus.GIVEN:
         item = addon_with_place(
-            event, found, item, item.price_minor, context.now_ms, context.state.rules_version
+            event, registration, item, item.price_minor, context.now_ms, context.state.rules_version
         )
-    after = after_change(context, found)
-    after.set_tickets((*(each for each in found.items if each.number != item.number), item))
+    after = after_change(context, registration)
+    after.set_tickets((*(each for each in registration.items if each.number != item.number), item))
     return accepted(context.fact(FactKind.ADDON_CHOSEN, after, ticket_number=item.number))
 
 
 def _new_addon(
-    context: Context, found: Registration, ticket: Ticket, key: str, code: AccessCode | None
+    context: Context, registration: Registration, ticket: Ticket, key: str, code: AccessCode | None
 ) -> Ticket:
     """The item of a new add-on. A ticket that had this add-on before gets the same item again, so that a
     registration cannot grow without end. An item of which something was kept stays as it is.
@@ -240,7 +240,7 @@ def _new_addon(
     assert ticket_type is not None, "an unknown category is refused"
     numbers = [
         item.number
-        for item in found.items
+        for item in registration.items
         if is_addon_to(item, ticket.number) and item.ticket_type == key and not item.kept_minor
     ]
     number = numbers[0] if numbers else context.event_state.next_ticket_number
@@ -253,49 +253,55 @@ def _new_addon(
 def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel the registration, a ticket with its add-ons, or one add-on. Cancelling the last ticket cancels
     the registration. Attendees get back what was promised."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
         return accepted()
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if body.ticket_number is None:
         if context.envelope.ticket_number is not None:
             return refused(Refusal.UNKNOWN_TICKET, "a ticket's link cancels only that ticket; name its seat")
-        going = found.active_tickets()
+        cancelled_items = registration.active_tickets()
     else:
-        ticket = active_ticket(found, body.ticket_number)
+        ticket = active_ticket(registration, body.ticket_number)
         if ticket is None or not _may_change(context, ticket):
             return refused(
                 Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}"
             )
-        going = [ticket, *addon_tickets(found, ticket.number)]
+        cancelled_items = [ticket, *addon_tickets(registration, ticket.number)]
     spec = context.event.spec  # its times and steps are set since version 7
-    if context.by_registrant and not may_return(spec, found, context.now_ms) and _are_theirs(found, going):
+    if (
+        context.by_registrant
+        and not may_return(spec, registration, context.now_ms)
+        and _any_confirmed(registration, cancelled_items)
+    ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
-    if context.by_registrant and any(ticket.checked_in_ms is not None for ticket in going):
+    if context.by_registrant and any(ticket.checked_in_ms is not None for ticket in cancelled_items):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be given back")
-    numbers = {ticket.number for ticket in going}
-    if all(ticket.number in numbers for ticket in found.tickets()):
-        after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+    numbers = {ticket.number for ticket in cancelled_items}
+    if all(ticket.number in numbers for ticket in registration.tickets()):
+        after = after_change(
+            context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None
+        )
         if context.by_registrant:
-            set_kept(spec, found, after, numbers, context.now_ms)
+            set_kept(spec, registration, after, numbers, context.now_ms)
         return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after))
-    after = after_change(context, found)
+    after = after_change(context, registration)
     after.items = tuple(
-        replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in found.items
+        replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in registration.items
     )
     if context.by_registrant:
-        set_kept(spec, found, after, numbers, context.now_ms)
+        set_kept(spec, registration, after, numbers, context.now_ms)
     return after_repricing(
         context, context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=body.ticket_number)
     )
 
 
-def _are_theirs(found: Registration, tickets: list[Ticket]) -> bool:
+def _any_confirmed(registration: Registration, tickets: list[Ticket]) -> bool:
     """Whether one of these places is confirmed. People may always leave a waitlist, and give up a hold."""
-    return found.status is RegistrationStatus.CONFIRMED and any(
+    return registration.status is RegistrationStatus.CONFIRMED and any(
         ticket.has_place and ticket.held_until_ms is None for ticket in tickets
     )
 
@@ -304,19 +310,19 @@ def move(context: Context, body: Move) -> StepResult:
     """Move a ticket or an add-on to another ticket type, at its price, if that has a free seat that nobody
     waits for. A ticket keeps its add-ons, so they must fit the new ticket type.
     """
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    item = active_ticket(found, body.ticket_number)
+    item = active_ticket(registration, body.ticket_number)
     if item is None:
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}")
     if context.by_registrant and item.checked_in_ms is not None:
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be moved")
-    ticket = item if item.addon is UNSET else active_ticket(found, item.addon.ticket)
+    ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert ticket is not None, "add-ons are cancelled with their ticket"
     code = ticket_code(context, ticket)
     refusal = offer_refused(context, body.ticket_type, code)
@@ -324,21 +330,21 @@ def move(context: Context, body: Move) -> StepResult:
         return refusal
     if body.ticket_type == item.ticket_type:
         return accepted()
-    conflict = move_conflict(context, found, item, body.ticket_type)
+    conflict = move_conflict(context, registration, item, body.ticket_type)
     if conflict is not None:
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-    moved = _moved(context, found, item, body.ticket_type, code)
+    moved = _moved(context, registration, item, body.ticket_type, code)
     if isinstance(moved, StepResult):
         return moved
-    after = after_change(context, found)
-    after.items = tuple(moved if each is item else each for each in found.items)
+    after = after_change(context, registration)
+    after.items = tuple(moved if each is item else each for each in registration.items)
     return after_repricing(
         context, context.fact(FactKind.REGISTRATION_MOVED, after, ticket_number=body.ticket_number)
     )
 
 
 def _moved(
-    context: Context, found: Registration, ticket: Ticket, key: str, code: AccessCode | None
+    context: Context, registration: Registration, ticket: Ticket, key: str, code: AccessCode | None
 ) -> Ticket | StepResult:
     """The item with its new type, or why it cannot have a place there."""
     event, spec = context.event_state, context.event.spec
@@ -348,7 +354,7 @@ def _moved(
     moved = replace(ticket, ticket_type=key, price_minor=price_with(code, target), currency=target.currency)
     if ticket.addon is not UNSET:
         moved.code = code.hash if code is not None and code.applies_to((key,)) else UNSET
-    if not ticket.has_place or found.status not in SEATED:
+    if not ticket.has_place or registration.status not in SEATED:
         if ticket.addon is not UNSET:  # it waits for another thing from now on
             moved.addon = replace(ticket.addon, arrival=context.arrival)
         return moved
@@ -356,10 +362,10 @@ def _moved(
     if (
         context.by_registrant
         and ticket.addon is UNSET
-        and found.status is RegistrationStatus.CONFIRMED
+        and registration.status is RegistrationStatus.CONFIRMED
         and spec.payment is not None
         and more_minor > 0
-        and hold_s(event, found, more_minor) is not None
+        and hold_s(event, registration, more_minor) is not None
     ):
         return refused(
             Refusal.PAYMENT_REFUSED, "only the organizer moves a confirmed ticket that then costs more"
@@ -369,7 +375,9 @@ def _moved(
         return refused(Refusal.FULL, f"there is no room in category {key!r}")
     if ticket.addon is UNSET or ticket.held_until_ms is not None:
         return moved
-    return addon_with_place(event, found, moved, more_minor, context.now_ms, context.state.rules_version)
+    return addon_with_place(
+        event, registration, moved, more_minor, context.now_ms, context.state.rules_version
+    )
 
 
 def transfer(
@@ -380,46 +388,54 @@ def transfer(
     A single ticket becomes a registration of its own, with its add-ons. The giver can no longer read or
     change it. In other states than `splits_while`, the party stays together and only the attendee changes.
     """
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if context.by_registrant and not context.event.spec.passing_on:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
-    going = found.tickets()
+    transferred = registration.tickets()
     if body.ticket_number is not None:
-        going = [
-            ticket for ticket in going if ticket.number == body.ticket_number and _may_change(context, ticket)
+        transferred = [
+            ticket
+            for ticket in transferred
+            if ticket.number == body.ticket_number and _may_change(context, ticket)
         ]
     elif context.envelope.ticket_number is not None:
         return refused(Refusal.UNKNOWN_TICKET, "a ticket's link passes on only that ticket; name its seat")
-    if not going:
+    if not transferred:
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
-    if any(ticket.checked_in_ms is not None for ticket in going):
+    if any(ticket.checked_in_ms is not None for ticket in transferred):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
-    to_another = body.person != found.person
-    splits = to_another and body.ticket_number is not None and found.status in splits_while
+    to_another = body.person != registration.person
+    splits = to_another and body.ticket_number is not None and registration.status in splits_while
     if to_another and (splits or body.ticket_number is None):
-        over_limit = person_refused(context, body.person, len(going))
+        over_limit = person_refused(context, body.person, len(transferred))
         if over_limit is not None:
             return over_limit
     if splits:
-        return _split(context, body, found, going[0])
-    after = after_change(context, found)
+        return _split(context, body, registration, transferred[0])
+    after = after_change(context, registration)
     if body.ticket_number is None:
-        after.person, after.payload, after.holder = body.person, body.payload, found.holder + 1
-        own = {ticket.number for ticket in going if ticket.payload is None}  # guests keep their tickets
+        after.person, after.payload, after.holder = body.person, body.payload, registration.holder + 1
+        contact_numbers = {
+            ticket.number for ticket in transferred if ticket.payload is None
+        }  # guests keep their tickets
         after.items = tuple(
-            replace(ticket, holder=ticket.holder + 1) if ticket.number in own else ticket
-            for ticket in found.items
+            replace(ticket, holder=ticket.holder + 1) if ticket.number in contact_numbers else ticket
+            for ticket in registration.items
         )
     else:
-        holder = going[0].holder + 1
-        given = replace(going[0], holder=holder, payload=body.payload, person=body.person, claimed=UNSET)
-        after.items = tuple(given if ticket is going[0] else ticket for ticket in found.items)
+        holder = transferred[0].holder + 1
+        with_new_holder = replace(
+            transferred[0], holder=holder, payload=body.payload, person=body.person, claimed=UNSET
+        )
+        after.items = tuple(
+            with_new_holder if ticket is transferred[0] else ticket for ticket in registration.items
+        )
     fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, ticket_number=body.ticket_number)
-    fact.person, fact.previous = body.person, found
+    fact.person, fact.previous = body.person, registration
     return accepted(fact)
 
 
@@ -429,53 +445,58 @@ def _as_received(item: Ticket, number: int, ticket: int) -> Ticket:
     return replace(item, number=number, holder=1, renewed=UNSET, payload=None, person=UNSET, addon=addon)
 
 
-def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket) -> StepResult:
+def _split(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> StepResult:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
-    going = [ticket, *addon_tickets(found, ticket.number)]
+    transferred = [ticket, *addon_tickets(registration, ticket.number)]
     numbers = {
-        ticket.number: number for number, ticket in enumerate(going, context.event_state.next_ticket_number)
+        ticket.number: number
+        for number, ticket in enumerate(transferred, context.event_state.next_ticket_number)
     }
-    taken = tuple(_as_received(item, numbers[item.number], numbers[ticket.number]) for item in going)
-    old = after_change(context, found)
+    received_items = tuple(
+        _as_received(item, numbers[item.number], numbers[ticket.number]) for item in transferred
+    )
+    old = after_change(context, registration)
     old.set_tickets(
         tuple(
             replace(ticket, active=False, passed_on=True) if ticket.number in numbers else ticket
-            for ticket in found.items
+            for ticket in registration.items
         )
     )
     new = Registration(
-        received_id(found.id, ticket.number),
-        found.event,
+        received_id(registration.id, ticket.number),
+        registration.event,
         context.arrival,
-        found.status,
+        registration.status,
         body.person,
         body.payload,
         (),
         context.now_ms,
         context.now_ms,
-        source=found.source,
+        source=registration.source,
     )
-    new.set_tickets(taken)
-    if found.payment is not UNSET:
+    new.set_tickets(received_items)
+    if registration.payment is not UNSET:
         # What is only held has not been paid yet, so it keeps no money.
         unpaid_last = context.state.rules_version >= _UNPAID_LAST
         kept_minor = owed_first(old) if unpaid_last else methods.total_minor(old)
-        moved_minor = max(0, min(methods.total_minor(new), found.payment.paid_minor - kept_minor))
-        theirs = (part for ticket in going for part in paid_for(ticket))
-        old.payment, moved = without_money(found.payment, moved_minor, first=theirs)
-        new.payment = methods.passed_on(found.payment, moved_minor, tuple(moved))
-    if found.status is RegistrationStatus.HELD:
-        new.hold_number, new.hold_deadline_ms = 1, found.hold_deadline_ms
+        moved_minor = max(0, min(methods.total_minor(new), registration.payment.paid_minor - kept_minor))
+        paid_parts = (part for ticket in transferred for part in paid_for(ticket))
+        old.payment, moved = without_money(registration.payment, moved_minor, first=paid_parts)
+        new.payment = methods.passed_on(registration.payment, moved_minor, tuple(moved))
+    if registration.status is RegistrationStatus.HELD:
+        new.hold_number, new.hold_deadline_ms = 1, registration.hold_deadline_ms
         if is_paid(new):
             new.status, new.hold_number, new.hold_deadline_ms = RegistrationStatus.CONFIRMED, 0, None
     if not old.tickets():
         old.status, old.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    given = context.fact(FactKind.REGISTRATION_TRANSFERRED, old, ticket_number=body.ticket_number)
-    given.person, given.previous = body.person, found
+    transfer_fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, old, ticket_number=body.ticket_number)
+    transfer_fact.person, transfer_fact.previous = body.person, registration
     received = context.fact(FactKind.REGISTRATION_RECEIVED, new)
     if old.status is not RegistrationStatus.HELD:
-        return accepted(given, received)
-    return accepted(given, received, *after_repricing(context, given).facts[1:])  # the rest may be paid now
+        return accepted(transfer_fact, received)
+    return accepted(
+        transfer_fact, received, *after_repricing(context, transfer_fact).facts[1:]
+    )  # the rest may be paid now
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
@@ -483,18 +504,19 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     number = context.envelope.ticket_number
     if number is None:
         return before.change_answers(context, body)
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     outdated = form_refused(context, body.form_version)
     if outdated is not None:
         return outdated
     tickets = tuple(
-        replace(ticket, payload=body.payload) if ticket.number == number else ticket for ticket in found.items
+        replace(ticket, payload=body.payload) if ticket.number == number else ticket
+        for ticket in registration.items
     )
-    after = after_change(context, found, items=tickets)
+    after = after_change(context, registration, items=tickets)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, ticket_number=number))
 
 
@@ -507,9 +529,11 @@ def ticket_refused(context: Context, body: CheckIn) -> StepResult | None:
     """Why the scanned item is no ticket, if so: it was passed on, or is an add-on."""
     event = context.event_state
     owner = event.ticket_owners.get(body.ticket_number)
-    found = event.registrations.get(owner) if owner else None
+    registration = event.registrations.get(owner) if owner else None
     ticket = (
-        next((each for each in found.items if each.number == body.ticket_number), None) if found else None
+        next((each for each in registration.items if each.number == body.ticket_number), None)
+        if registration
+        else None
     )
     if event.event.status is EventStatus.CANCELLED or ticket is None:
         return None
@@ -520,9 +544,9 @@ def ticket_refused(context: Context, body: CheckIn) -> StepResult | None:
     return None
 
 
-def _ticket(context: Context, found: Registration, number: int) -> Ticket | None:
+def _accessible_ticket(context: Context, registration: Registration, number: int) -> Ticket | None:
     """The ticket with this number, if the sender may change it."""
-    ticket = active_ticket(found, number)
+    ticket = active_ticket(registration, number)
     return ticket if ticket is not None and ticket.addon is UNSET and _may_change(context, ticket) else None
 
 

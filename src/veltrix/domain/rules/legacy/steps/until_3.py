@@ -78,47 +78,51 @@ def register(context: Context, body: Register) -> StepResult:
 
 def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     """Confirm a hold; does nothing if it is confirmed."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status is RegistrationStatus.CONFIRMED and found.hold_number:
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status is RegistrationStatus.CONFIRMED and registration.hold_number:
         return accepted()
-    if found.status is not RegistrationStatus.HELD:
-        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
+    if registration.status is not RegistrationStatus.HELD:
+        return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
     holds = context.event.spec.holds
     if context.by_registrant and holds is not None and not holds.registrant_may_confirm:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
     after = after_change(
         context,
-        found,
+        registration,
         status=RegistrationStatus.CONFIRMED,
         hold_deadline_ms=None,
-        external_ref=body.external_ref or found.external_ref,
+        external_ref=body.external_ref or registration.external_ref,
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
 
 def extend_hold(context: Context, body: ExtendHold) -> StepResult:
     """Extend an active hold. Its deadline never becomes earlier, unless the event ends before it."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status is not RegistrationStatus.HELD or found.hold_deadline_ms is None:
-        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
-    until_ms = max(found.hold_deadline_ms, context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000)
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status is not RegistrationStatus.HELD or registration.hold_deadline_ms is None:
+        return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
+    until_ms = max(
+        registration.hold_deadline_ms, context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000
+    )
     deadline_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
-    after = after_change(context, found, hold_deadline_ms=deadline_ms, hold_number=found.hold_number + 1)
+    after = after_change(
+        context, registration, hold_deadline_ms=deadline_ms, hold_number=registration.hold_number + 1
+    )
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
 
 
 def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold before it expires."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status is not RegistrationStatus.HELD:
-        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
-    after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status is not RegistrationStatus.HELD:
+        return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
+    after = after_change(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
     return accepted(context.fact(FactKind.REGISTRATION_RELEASED, after))
 
 
@@ -127,72 +131,83 @@ def expire_hold(context: Context, body: ExpireHold) -> StepResult:
 
     The event's end, which also ends holds, may have moved since the hold was made.
     """
-    found = context.event_state.registrations.get(body.registration)
+    registration = context.event_state.registrations.get(body.registration)
     if (
-        found is None
-        or found.status is not RegistrationStatus.HELD
-        or found.hold_number != body.hold_number
-        or found.hold_deadline_ms is None
+        registration is None
+        or registration.status is not RegistrationStatus.HELD
+        or registration.hold_number != body.hold_number
+        or registration.hold_deadline_ms is None
     ):
         return accepted()
-    deadline_ms = hold_end_ms(context.event_state, found.hold_deadline_ms, context.state.rules_version)
+    deadline_ms = hold_end_ms(context.event_state, registration.hold_deadline_ms, context.state.rules_version)
     if context.now_ms < deadline_ms:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {deadline_ms - context.now_ms} ms more")
-    after = after_change(context, found, status=RegistrationStatus.EXPIRED, hold_deadline_ms=None)
+    after = after_change(context, registration, status=RegistrationStatus.EXPIRED, hold_deadline_ms=None)
     return accepted(context.fact(FactKind.REGISTRATION_EXPIRED, after))
 
 
 def correct_hold(context: Context, body: CorrectHold) -> StepResult:
-    """Move the deadline of a hold that was made in what is the future again. Does nothing to other holds.
+    """Correct the deadline of a hold that was set while the clock was wrongly ahead.
 
     A hold that the event's end had shortened gets the event's usual length.
     """
-    found = context.event_state.registrations.get(body.registration)
+    registration = context.event_state.registrations.get(body.registration)
     if (
-        found is None
-        or found.hold_deadline_ms is None
-        or found.hold_number != body.hold_number
-        or found.changed_ms <= context.now_ms
+        registration is None
+        or registration.hold_deadline_ms is None
+        or registration.hold_number != body.hold_number
+        or registration.changed_ms <= context.now_ms
     ):
         return accepted()
-    deadline_ms = corrected_end_ms(context, found, found.hold_deadline_ms, body.ahead_ms)
-    after = after_change(context, found, hold_deadline_ms=deadline_ms, hold_number=found.hold_number + 1)
+    deadline_ms = corrected_end_ms(context, registration, registration.hold_deadline_ms, body.ahead_ms)
+    after = after_change(
+        context, registration, hold_deadline_ms=deadline_ms, hold_number=registration.hold_number + 1
+    )
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
     fact.reason = CLOCK_CORRECTED
     return accepted(fact)
 
 
-def corrected_end_ms(context: Context, found: Registration, until_ms: int, ahead_ms: int) -> int:
+def corrected_end_ms(context: Context, registration: Registration, until_ms: int, ahead_ms: int) -> int:
     """When a hold until `until_ms` ends, if log time was `ahead_ms` ahead when the registration changed."""
-    usual_s = hold_s(context.event_state, found)
+    usual_s = hold_s(context.event_state, registration)
     if usual_s is not None and until_ms == context.event.spec.planned_end_ms():
-        until_ms = max(until_ms, found.changed_ms + usual_s * 1000)
-    from_now_ms = context.now_ms + until_ms - found.changed_ms
+        until_ms = max(until_ms, registration.changed_ms + usual_s * 1000)
+    from_now_ms = context.now_ms + until_ms - registration.changed_ms
     until_ms = max(context.now_ms, min(until_ms - ahead_ms, from_now_ms))
     return hold_end_ms(context.event_state, until_ms, context.state.rules_version)
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel the registration, or one ticket. Cancelling the last ticket cancels the registration."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status is RegistrationStatus.CANCELLED and body.ticket_number is None:
         return accepted()
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    going = (
-        found.active_tickets() if body.ticket_number is None else [active_ticket(found, body.ticket_number)]
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
+    cancelled_tickets = (
+        registration.active_tickets()
+        if body.ticket_number is None
+        else [active_ticket(registration, body.ticket_number)]
     )
-    if any(ticket is None for ticket in going):
+    if any(ticket is None for ticket in cancelled_tickets):
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}")
-    if context.by_registrant and any(ticket and ticket.checked_in_ms is not None for ticket in going):
+    if context.by_registrant and any(
+        ticket and ticket.checked_in_ms is not None for ticket in cancelled_tickets
+    ):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be given back")
-    if len(going) == len(found.active_tickets()):
-        after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+    if len(cancelled_tickets) == len(registration.active_tickets()):
+        after = after_change(
+            context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None
+        )
         return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after))
-    tickets = tuple(replace(ticket, active=False) if ticket in going else ticket for ticket in found.items)
-    after = after_change(context, found, items=tickets)
+    tickets = tuple(
+        replace(ticket, active=False) if ticket in cancelled_tickets else ticket
+        for ticket in registration.items
+    )
+    after = after_change(context, registration, items=tickets)
     return accepted(
         context.fact(FactKind.REGISTRATION_TICKET_CANCELLED, after, ticket_number=body.ticket_number)
     )
@@ -200,12 +215,12 @@ def cancel(context: Context, body: Cancel) -> StepResult:
 
 def move(context: Context, body: Move) -> StepResult:
     """Move a ticket to another ticket type, at its price, if that has a free seat that nobody waits for."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    ticket = active_ticket(found, body.ticket_number)
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
+    ticket = active_ticket(registration, body.ticket_number)
     if ticket is None:
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}")
     if context.by_registrant and ticket.checked_in_ms is not None:
@@ -217,11 +232,11 @@ def move(context: Context, body: Move) -> StepResult:
         return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {body.ticket_type!r} is not on sale now")
     if target.key == ticket.ticket_type:
         return accepted()
-    if found.status in SEATED and not _room_to_move(context, ticket, target):
+    if registration.status in SEATED and not _room_to_move(context, ticket, target):
         return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
     moved = replace(ticket, ticket_type=target.key, price_minor=target.price_minor, currency=target.currency)
     after = after_change(
-        context, found, items=tuple(moved if each is ticket else each for each in found.items)
+        context, registration, items=tuple(moved if each is ticket else each for each in registration.items)
     )
     return accepted(context.fact(FactKind.REGISTRATION_MOVED, after, ticket_number=body.ticket_number))
 
@@ -229,75 +244,86 @@ def move(context: Context, body: Move) -> StepResult:
 def transfer(context: Context, body: Transfer) -> StepResult:
     """Change the holder. The holder version rises, which invalidates all links and codes of the old
     holder."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     if body.ticket_number is not None:
-        ticket = active_ticket(found, body.ticket_number)
+        ticket = active_ticket(registration, body.ticket_number)
         if ticket is None:
             return refused(
                 Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}"
             )
         if ticket.checked_in_ms is not None:
             return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
-        given = replace(ticket, holder=ticket.holder + 1, payload=body.payload)
+        transferred = replace(ticket, holder=ticket.holder + 1, payload=body.payload)
         after = after_change(
-            context, found, items=tuple(given if each is ticket else each for each in found.items)
+            context,
+            registration,
+            items=tuple(transferred if each is ticket else each for each in registration.items),
         )
         fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, ticket_number=body.ticket_number)
         fact.person = body.person
-        fact.previous = found
+        fact.previous = registration
         return accepted(fact)
-    if any(ticket.checked_in_ms is not None for ticket in found.active_tickets()):
+    if any(ticket.checked_in_ms is not None for ticket in registration.active_tickets()):
         return refused(Refusal.TICKET_CHECKED_IN, "a registration with a checked-in seat cannot change hands")
-    if body.person != found.person:
-        over_limit = person_refused(context, body.person, len(found.active_tickets()))
+    if body.person != registration.person:
+        over_limit = person_refused(context, body.person, len(registration.active_tickets()))
         if over_limit is not None:
             return over_limit
-    tickets = tuple(replace(ticket, holder=ticket.holder + 1, payload=None) for ticket in found.items)
+    tickets = tuple(replace(ticket, holder=ticket.holder + 1, payload=None) for ticket in registration.items)
     after = after_change(
-        context, found, person=body.person, payload=body.payload, holder=found.holder + 1, items=tickets
+        context,
+        registration,
+        person=body.person,
+        payload=body.payload,
+        holder=registration.holder + 1,
+        items=tickets,
     )
     fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after)
     fact.person = body.person
-    fact.previous = found
+    fact.previous = registration
     return accepted(fact)
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """Replace answers or names; the person stays the same."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    if found.status not in ACTIVE:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    if registration.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
     outdated = form_refused(context, body.form_version)
     if outdated is not None:
         return outdated
     return accepted(
-        context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, payload=body.payload))
+        context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, registration, payload=body.payload))
     )
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     """Encrypt the registration with another key, whatever its status. Refused if it changed meanwhile."""
-    found = find_registration(context, body.registration)
-    if isinstance(found, StepResult):
-        return found
-    fact = context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, payload=body.payload))
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, StepResult):
+        return registration
+    fact = context.fact(
+        FactKind.REGISTRATION_CHANGED, after_change(context, registration, payload=body.payload)
+    )
     fact.reason = ERASURE
     return accepted(fact)
 
 
 def attribute_key(context: Context, body: AttributeKey) -> StepResult:
     """Only records the key's owner. Refused while a registration uses the key, which protects others too."""
-    found = context.event_state.registrations.get(body.registration)
-    if found is not None and not body.whole:
-        payloads = [found.payload, *(ticket.payload for ticket in found.items)]
+    registration = context.event_state.registrations.get(body.registration)
+    if registration is not None and not body.whole:
+        payloads = [registration.payload, *(ticket.payload for ticket in registration.items)]
         if any(payload is not None and payload.key_id == body.key_id for payload in payloads):
-            return refused(Refusal.VERSION_CONFLICT, f"registration {found.id} is sealed under this key")
+            return refused(
+                Refusal.VERSION_CONFLICT, f"registration {registration.id} is sealed under this key"
+            )
     return accepted()
 
 
@@ -306,23 +332,28 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
     scanned = scanned_ticket(context, body)
     if isinstance(scanned, StepResult):
         return scanned
-    found, ticket = scanned
+    registration, ticket = scanned
     if body.undo:
         if ticket.checked_in_ms is None:
             return refused(Refusal.NOT_CHECKED_IN, "the seat is not checked in")
-        return accepted(_checked(context, found, ticket, None, body, FactKind.TICKET_CHECK_IN_UNDONE))
+        return accepted(_checked(context, registration, ticket, None, body, FactKind.TICKET_CHECK_IN_UNDONE))
     if ticket.checked_in_ms is not None:
         return refused(Refusal.ALREADY_CHECKED_IN, f"checked in at {ticket.checked_in_ms}")
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
-    return accepted(_checked(context, found, ticket, at_ms, body, FactKind.TICKET_CHECKED_IN))
+    return accepted(_checked(context, registration, ticket, at_ms, body, FactKind.TICKET_CHECKED_IN))
 
 
 def _checked(
-    context: Context, found: Registration, ticket: Ticket, at_ms: int | None, body: CheckIn, kind: FactKind
+    context: Context,
+    registration: Registration,
+    ticket: Ticket,
+    at_ms: int | None,
+    body: CheckIn,
+    kind: FactKind,
 ) -> Fact:
     checked = replace(ticket, checked_in_ms=at_ms)
     after = after_change(
-        context, found, items=tuple(checked if each is ticket else each for each in found.items)
+        context, registration, items=tuple(checked if each is ticket else each for each in registration.items)
     )
     fact = context.fact(kind, after, ticket_number=ticket.number)
     fact.scan_id = body.scan_id

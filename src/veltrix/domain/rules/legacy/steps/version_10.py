@@ -1,9 +1,11 @@
-"""Rules version 10: the fee for a course is that of all its dates, and can be kept of money that is recorded
-late (`../course_fees.py`). One mail tells what the organizer decides for several dates. What an
-invoice says is kept has the day that somebody had (`invoices.py`).
+"""Frozen rules version 10: the steps that differ from version 9.
 
-Tickets know which payments paid for them, and money goes back to those (`../payers.py`). A payment provider
-returns only what a registration still has of that payment (`settling.py`).
+A course has one cancellation fee for all its dates, which can also be retained from money that is recorded
+late (`../course_fees.py`). One mail reports the organizer's decision for several dates. A fee on an invoice
+keeps the service date of the earlier invoice (`invoices.py`).
+
+Tickets record which payments paid for them, and refunds go to those payments (`../payers.py`). A provider's
+refund is limited to what the registration still has of that payment (`settling.py`).
 """
 
 from __future__ import annotations
@@ -25,35 +27,43 @@ VERSION_10: Final = 10
 
 
 def cancel(context: Context, body: Cancel) -> StepResult:
-    """Cancel as before. A date of a course bears the part of the fee that the command names."""
-    found, decided = context.event_state.registrations.get(body.registration), passes.cancel_8(context, body)
-    if found is None or body.fee_minor is UNSET or body.ticket_number is not None:
-        return decided
-    tickets = with_fee(found, body.fee_minor, decides=context.by_registrant)
-    for after in (fact.registration for fact in decided.facts if fact.registration is not None):
-        pairs = zip(found.items, tickets, after.items, strict=True)
-        after.items = tuple(usual if own is had else own for had, own, usual in pairs)
-    return decided
+    """Cancel as in version 8. A date of a course is charged the share of the fee that the command names."""
+    registration = context.event_state.registrations.get(body.registration)
+    result = passes.cancel_8(context, body)
+    if registration is None or body.fee_minor is UNSET or body.ticket_number is not None:
+        return result
+    tickets = with_fee(registration, body.fee_minor, decides=context.by_registrant)
+    for after in (fact.registration for fact in result.facts if fact.registration is not None):
+        # `with_fee` returns the same object for a ticket that it leaves alone.
+        after.items = tuple(
+            cancelled if charged is original else charged
+            for original, charged, cancelled in zip(registration.items, tickets, after.items, strict=True)
+        )
+    return result
 
 
 def record_payment(context: Context, body: RecordPayment) -> StepResult:
-    """Record money as before. If it is for a date that was given back without its fee, the organizer decides
-    about that: the bank may have had it in time. What is paid online too late goes back by itself."""
-    decided = givers.record_payment(context, body)
+    """Record a payment as in version 8, and reopen the unpaid fee of a cancelled date of a booking.
+
+    The bank may have received the money in time, so the organizer decides. A late online payment is refunded
+    automatically.
+    """
+    result = givers.record_payment(context, body)
     if body.amount_minor <= 0 or body.source is MoneySource.PROVIDER or body.refund_failed:
-        return decided
-    for after in (fact.registration for fact in decided.facts if fact.registration is not None):
+        return result
+    for after in (fact.registration for fact in result.facts if fact.registration is not None):
         if after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
             after.items = with_fee_open(after)
-    return decided
+    return result
 
 
 def return_money(context: Context, body: ReturnMoney) -> StepResult:
-    """As before. If one mail is about several dates, none tells of its own money."""
-    decided = version_9.return_money(context, body)
-    for fact in decided.facts if body.told else ():
-        fact.reason = MONEY_KEPT_FOR_SEVERAL_DATES if body.keep else REFUND_DECIDED
-    return decided
+    """Decide a refund as in version 9. If one mail covers several dates, this date sends none."""
+    result = version_9.return_money(context, body)
+    if body.told:
+        for fact in result.facts:
+            fact.reason = MONEY_KEPT_FOR_SEVERAL_DATES if body.keep else REFUND_DECIDED
+    return result
 
 
 STEPS_10: dict[type[Command], Callable[[Context, Command], StepResult]] = {

@@ -1,5 +1,8 @@
-"""Rules version 6: money has a source, unclear payments keep a hold, and a ticket that was passed on belongs
-to its new holder, also while it is not paid."""
+"""Frozen rules version 6: the steps that differ from version 5.
+
+Payments have a source, and an unmatched bank payment extends a hold (`settling.py`). A transferred ticket
+belongs to its new holder even while it is unpaid (`passing_on.py`).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from veltrix.domain.rules.legacy.steps import passing_on, settling
 from veltrix.domain.rules.legacy.steps.door import STEPS_5
 
 MONEY_SOURCES: Final = 6
-"""The rules version from which on money has a source, and payments can be in question."""
+"""The first rules version with payment sources and unmatched payments."""
 
 STEPS_6: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS_5,

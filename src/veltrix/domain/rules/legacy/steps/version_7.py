@@ -1,8 +1,12 @@
-"""Rules version 7: people can choose the price of some tickets (`prices.py`), and pay online, also in test
-mode (`test_mode.py`). Money has a date (`money.py`), and organizers correct addresses and add tickets
-(`by_organizer.py`). Events that are not needed any more are put away (`archiving.py`). People get invoices
-(`invoices.py`). Friends enter their own names (`guests.py`). Several dates are booked together
-(`bookings.py`), or with a pass (`passes.py`).
+"""Frozen rules version 7: the steps that differ from version 6.
+
+- Buyers can choose the price of some tickets (`prices.py`).
+- Buyers can pay online (`online.py`), also in test mode (`test_mode.py`), and get invoices (`invoices.py`).
+- Payments have a date (`money.py`).
+- Organizers can correct addresses and add tickets (`by_organizer.py`).
+- Events can be archived and deleted (`archiving.py`).
+- Guests enter their own names (`guests.py`).
+- Several dates can be booked together (`bookings.py`), or with a pass (`passes.py`).
 """
 
 from __future__ import annotations

@@ -1,9 +1,13 @@
-"""Rules version 8: the invoice of a cancelled event keeps what was paid of it (`invoices.py`). Friends get
-another address and new codes (`guests.py`). Passed-on tickets keep their refunds (`givers.py`). A payment
-that was closed stays closed (`online.py`). Organizers can keep money that came after the time to pay
-(`payments.py`), but not what was promised (`refunds.py`), which goes back by itself if they cancel a ticket
-(`passes.py`). Real money makes a test ticket real (`test_mode.py`). An invoice has a due date also if nothing
-is held (`invoices.py`).
+"""Frozen rules version 8: the steps that differ from version 7.
+
+- A guest's address can change, which issues new ticket codes (`guests.py`).
+- A transferred ticket keeps its right to a refund (`givers.py`).
+- A closed online payment cannot be reopened (`online.py`).
+- Organizers can retain money that arrived after the hold expired (`payments.py`).
+- A promised refund cannot be retained (`../refunds.py`), and is due if the organizer cancels (`passes.py`).
+- Real money turns a test ticket into a real one (`test_mode.py`).
+- An unpaid invoice has a due date even without a hold, and the invoice of a cancelled event keeps charging a
+  partial payment (`invoices.py`).
 """
 
 from __future__ import annotations

@@ -1,10 +1,12 @@
-"""Rules version 9: an invoice says “kept” only of what somebody decided to keep
-(`../invoicing.py`). It has a ticket once, also from an event's thousandth on. One for several dates
-is corrected only on request, and a correction stays with the buyer. After a ticket was passed on, each
-registration corrects its own part (`invoices.py`).
+"""Frozen rules version 9: the steps that differ from version 8.
 
-A course can be paid by bank transfer (`bookings.py`). Somebody whose address is corrected stays the same
-holder."""
+An invoice marks undecided fees as such (`../invoicing.py`), and no longer repeats tickets from an event's
+thousandth on. An invoice for several dates is corrected only on request, and a correction stays with the
+buyer. After a ticket transfer, each registration corrects its own part (`invoices.py`).
+
+A course can be paid by bank transfer (`bookings.py`). Correcting an address no longer counts as a change of
+holder.
+"""
 
 from __future__ import annotations
 
@@ -24,33 +26,32 @@ VERSION_9: Final = 9
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
-    """Pass on as before. After a corrected address, the registration knows that the same person has it, and a
-    payment that they have begun stays theirs."""
+    """Transfer as in version 8. A corrected address is recorded as such, and the payer stays the same."""
     if not body.corrects:
-        return _passed_on(context, body)
-    decided = _following(context, body) if body.follows else by_organizer.transfer(context, body)
+        return _transfer_with_booking(context, body)
+    result = _correct_unconditionally(context, body) if body.follows else by_organizer.transfer(context, body)
     is_over = has_passed(context.event, context.now_ms)
-    for fact in decided.facts:
+    for fact in result.facts:
         before, after = fact.previous, fact.registration
         assert before is not None and after is not None, "it had another address"
         after.corrected = (*(before.corrected or ()), after.holder)
         if not (body.follows and is_over):  # else friends would get a ticket for nothing
             guests.renew_codes(before, after)
-    return decided
+    return result
 
 
-def _passed_on(context: Context, body: Transfer) -> StepResult:
-    """A ticket knows the booking whose invoice it stays on."""
-    decided = givers.transfer(context, body)
+def _transfer_with_booking(context: Context, body: Transfer) -> StepResult:
+    """Transfer a ticket, and note on the new registration the booking whose invoice lists the ticket."""
+    result = givers.transfer(context, body)
     giver = context.event_state.registrations.get(body.registration)
-    for fact in decided.facts:
+    for fact in result.facts:
         if (
             fact.kind is FactKind.REGISTRATION_RECEIVED
             and fact.registration is not None
             and giver is not None
         ):
             fact.registration.from_booking = giver.booking or giver.from_booking
-    return decided
+    return result
 
 
 def has_passed(event: Event, now_ms: int) -> bool:
@@ -58,25 +59,28 @@ def has_passed(event: Event, now_ms: int) -> bool:
     return event.status is EventStatus.CANCELLED or event.spec.planned_end_ms() <= now_ms
 
 
-def _following(context: Context, body: Transfer) -> StepResult:
-    """Correct the address whatever became of the registration and its event, and however many tickets the
-    right address has: no link that went to the wrong one may stay."""
-    found = find_any_registration(context, body.registration)
-    return found if isinstance(found, StepResult) else by_organizer.with_address(context, body, found)
+def _correct_unconditionally(context: Context, body: Transfer) -> StepResult:
+    """Correct the address regardless of status and limits, so that no link to the wrong address survives."""
+    registration = find_any_registration(context, body.registration)
+    return (
+        registration
+        if isinstance(registration, StepResult)
+        else by_organizer.with_address(context, body, registration)
+    )
 
 
 def return_money(context: Context, body: ReturnMoney) -> StepResult:
-    """As before. If a series has told of the money of all cancelled dates, no date tells of its own."""
-    decided, event = online.return_money(context, body), context.event
+    """Decide a refund as in version 7, but send no mail if the series has announced all its refunds."""
+    result, event = online.return_money(context, body), context.event
     series = event.spec.series
     if (
         event.status is EventStatus.CANCELLED
         and series is not None
         and series.told is SeriesAnnouncement.REFUNDS
     ):
-        for fact in decided.facts:
+        for fact in result.facts:
             fact.reason = REFUND_DECIDED if fact.reason == REFUND_OWED else fact.reason
-    return decided
+    return result
 
 
 STEPS_9: dict[type[Command], Callable[[Context, Command], StepResult]] = {
