@@ -276,7 +276,8 @@ class EventState:
         if origin is UNSET or not (items := unpaid_items(registration)):
             return 0
         # A buyer who has confirmed their address by mail no longer counts against their network.
-        for key in (origin.mailbox,) if origin.verified else (origin.network, origin.mailbox):
+        keys = (origin.mailbox,) if origin.verified else (origin.network, origin.mailbox)
+        for key in keys:
             for item in items:
                 counts = self.unpaid_donations if item.donation else self.unpaid
                 counts[key] += sign
@@ -378,7 +379,8 @@ def need_of(spec: EventSpec, kinds: tuple[str, ...]) -> PoolDemand:
     for type_key, slot in map(split_ticket_kind_key, kinds):
         ticket_type = spec.ticket_type(type_key)
         assert ticket_type is not None, f"a decided seat names category {type_key!r}, which must exist"
-        for pool in (*ticket_type.pools, slot) if slot else ticket_type.pools:
+        pools = (*ticket_type.pools, slot) if slot else ticket_type.pools
+        for pool in pools:
             counts[pool] = counts.get(pool, 0) + 1
     return tuple(sorted(counts.items()))
 

@@ -107,7 +107,7 @@ def counted_pools(pools_of_each_type: Iterable[Collection[str]]) -> Iterator[str
     """
     uncovered = [set(pools) for pools in pools_of_each_type]
     while any(uncovered):
-        (pool, _), *_ = Counter(pool for pools in uncovered for pool in sorted(pools)).most_common(1)
+        ((pool, _),) = Counter(pool for pools in uncovered for pool in sorted(pools)).most_common(1)
         yield pool
         uncovered = [pools for pools in uncovered if pool not in pools]
 

@@ -161,7 +161,8 @@ def _decide_addon(
     status = _addon_status(context, needed_seats, free_seats)
     if status is AddOnStatus.GIVEN and free_seats is not None:
         take_seats(free_seats, needed_seats)
-    addon.active, addon.addon = status is not AddOnStatus.FULL, AddOn(ticket_number, context.arrival, status)
+    addon.active = status is not AddOnStatus.FULL
+    addon.addon = AddOn(ticket_number, context.arrival, status)
 
 
 def _addon_status(
@@ -211,7 +212,8 @@ def combination_refusal(context: Context, body: Register) -> StepResult | None:
 
 def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str], kind: str) -> str | None:
     """Return why a ticket with the add-ons `other_kinds` cannot also have the add-on `kind`, or None."""
-    spec, (type_key, slot_key) = context.event.spec, split_ticket_kind_key(kind)
+    spec = context.event.spec
+    type_key, slot_key = split_ticket_kind_key(kind)
     types_and_slots = [split_ticket_kind_key(other) for other in other_kinds]
     other_type_keys = [other for other, _ in types_and_slots]
     other_slots = [slot for _, slot in types_and_slots if slot]
@@ -237,23 +239,17 @@ def move_conflict(
     context: Context, registration: Registration, ticket: Ticket, item: Ticket, kind: str
 ) -> str | None:
     """Return why `item`, which is `ticket` or one of its add-ons, cannot change to this kind, or None."""
-    spec, (type_key, _) = context.event.spec, split_ticket_kind_key(kind)
+    spec = context.event.spec
+    type_key, _ = split_ticket_kind_key(kind)
     addons = active_addons(registration, ticket.number)
     if item.addon is not UNSET:
         other_kinds = [addon.kind for addon in addons if addon is not item]
         return addon_conflict(context, ticket.ticket_type, other_kinds, kind)
     if not _is_ticket(context, type_key):
         return f"{type_key!r} is an add-on, and the seat is a ticket"
-    if (
-        len(
-            {
-                ticket_type.admits
-                for ticket_type in map(spec.ticket_type, (type_key, item.ticket_type))
-                if ticket_type
-            }
-        )
-        > 1
-    ):
+    old_type = spec.ticket_type(item.ticket_type)
+    new_type = spec.ticket_type(type_key)
+    if old_type and new_type and old_type.admits != new_type.admits:
         return f"{type_key!r} is for another number of people than the ticket"
     for addon in addons:
         ticket_type = spec.ticket_type(addon.ticket_type)

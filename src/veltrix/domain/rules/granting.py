@@ -167,9 +167,11 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int, most: i
         items_with_same_reason = [
             order.item(number) for number, reason in reasons.items() if reason == reasons[first_number]
         ]
-        if other_numbers := [
+        other_numbers = [
             number for number in leading_numbers(items_with_same_reason) if number != first_number
-        ][: most - 1]:
+        ]
+        other_numbers = other_numbers[: most - 1]
+        if other_numbers:
             fact.together = (first_number, *other_numbers)
         lapsed_numbers = {item.number for item in order.items if fact.is_about(item)}
     _cancel_without_fee(after, lapsed_numbers if fact.ticket_number else order.item_numbers())

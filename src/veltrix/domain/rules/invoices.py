@@ -157,7 +157,8 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Step
     """
     stored = context.event_state.registrations.get(body.registration)
     envelope = context.envelope
-    for former in () if stored is None else stored.former_holders or ():
+    former_holders = stored.former_holders if stored is not None else None
+    for former in former_holders or ():
         if (former.order, former.holder) == (body.order, envelope.holder):
             # The link matches a former holder, so skip the check against the current holder.
             verified = replace(context, envelope=replace(envelope, holder=None), by_registrant=False)
@@ -179,7 +180,8 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
     order = order_of(registration)
     if is_correction:
         # Correct the last invoiced order, or the first buyer's order if there is no invoice.
-        *_, order = order_of_holder(registration, holder=1), *invoiced_orders(registration)
+        orders = invoiced_orders(registration)
+        order = orders[-1] if orders else order_of_holder(registration, holder=1)
     invoice = open_invoice(registration, order)
     is_legacy_invoice = invoice is not None and invoice.order is UNSET
     return replace(
@@ -192,7 +194,7 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
 def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: int) -> None:
     """Issue or correct the invoices of a fact's registration, so that they show what is charged now."""
     after = fact.registration
-    if after is None or after.invoices is after.invoice_wish is UNSET:
+    if after is None or (after.invoices is UNSET and after.invoice_wish is UNSET):
         return  # no invoice was issued or requested
     stored = event.registrations.get(after.id)
     if stored is not None and len(stored.invoices or ()) > len(after.invoices or ()):
@@ -201,20 +203,19 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
     for order in invoiced_orders(after):
         if has_shared_invoice(after, order):
             continue
-        last_document, invoices = invoices_of(after, order)[-1], open_invoices(after, order)
+        last_document = invoices_of(after, order)[-1]
+        invoices = open_invoices(after, order)
         charged = charged_to(order, event.event, after, last_document.language)
         amounts = partial(amounts_of, by_rate=corrected_types(event.event, after))
-        is_outdated = amounts(line for invoice in invoices for line in invoice.lines) != amounts(
-            charged.lines
-        )
+        invoiced_lines = (line for invoice in invoices for line in invoice.lines)
+        is_outdated = amounts(invoiced_lines) != amounts(charged.lines)
         # `PAYMENT_REVERSED` marks the reversal of a wrongly recorded payment.
         shows_reversed_payment = fact.reason == PAYMENT_REVERSED and any(
             is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
         draft = _Draft(order, last_document.prefix, last_document.language, rules_version)
-        is_sale_undone = (fact.reason == PAYMENT_REVERSED or not invoices or after.is_test) and not total_of(
-            charged.lines
-        )
+        may_be_undone = fact.reason == PAYMENT_REVERSED or not invoices or after.is_test
+        is_sale_undone = may_be_undone and not total_of(charged.lines)
         # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
         if is_sale_undone and rules_version >= Fix.REVERSAL_ONLY_CREDITS.since:
             for invoice in invoices:
@@ -418,12 +419,12 @@ def _with_service_days(
 
     def day_of(line: InvoiceLine, default: str) -> str:
         """Return the earlier date of a cancellation fee (`line.kept`), or else the default."""
+        if not line.kept:
+            return default
         ticket_number = line.ticket_numbers[0]
         # `line.event` is unset on the billing registration's own lines and on those of old invoices.
-        return (
-            line.kept
-            and earlier_days.get((ticket_number, line.event), earlier_days.get((ticket_number, UNSET)))
-        ) or default
+        day_without_event = earlier_days.get((ticket_number, UNSET))
+        return earlier_days.get((ticket_number, line.event), day_without_event) or default
 
     if any(line.day for line in other_lines):
         days = [day_of(line, line.day or service_period[0].partition("T")[0]) for line in lines]

@@ -48,12 +48,11 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
     # Donations that the command does not name stay with a cancelled date.
     may_stay = context.has(Fix.DONATION_IS_NO_FEE) and context.event.status is EventStatus.CANCELLED
-    staying_donations = {item.number for item in registration.donations() if may_stay}.difference(
-        body.ticket_numbers
-    )
-    if sorted((*body.ticket_numbers, *staying_donations)) != sorted(
-        ticket.number for ticket in registration.active_tickets()
-    ):
+    staying_donations: set[int] = set()
+    if may_stay:
+        staying_donations = {item.number for item in registration.donations()} - set(body.ticket_numbers)
+    active_numbers = sorted(ticket.number for ticket in registration.active_tickets())
+    if sorted((*body.ticket_numbers, *staying_donations)) != active_numbers:
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be rebooked")
@@ -160,10 +159,10 @@ def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
     fee_left_minor = ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
         if position.ticket_number == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
-            part_minor = min(
-                amount_minor, uncovered_minor, fee_left_minor if position.pot is Pot.FEE else uncovered_minor
-            )
-            fee_left_minor -= part_minor if position.pot is Pot.FEE else 0
+            part_minor = min(amount_minor, uncovered_minor)
+            if position.pot is Pot.FEE:
+                part_minor = min(part_minor, fee_left_minor)
+                fee_left_minor -= part_minor
             uncovered_minor -= part_minor
             books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
             books.charge(Claim(ticket.number, position.order, Pot.PRICE), part_minor)
@@ -234,11 +233,9 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
         ticket.arranged = body.arranged[index] or ticket.arranged
     if body.discounts:
         discount = body.discounts[index]
-        ticket.code, ticket.group_price, ticket.refunded_minor = (
-            discount.code,
-            discount.group_price,
-            discount.refunded_minor,
-        )
+        ticket.code = discount.code
+        ticket.group_price = discount.group_price
+        ticket.refunded_minor = discount.refunded_minor
     return ticket
 
 
@@ -250,13 +247,15 @@ def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
     handover = body.handover
     ticket_count = len(body.ticket_numbers)
     payment_ids = {payment.id for payment in handover.payments}
+    lengths = (
+        len(handover.prices_minor),
+        len(set(body.ticket_numbers)),
+        len(body.discounts or body.ticket_numbers),
+    )
     return (
         handover.to == registration.id
         and bool(handover.buyers)
-        and ticket_count
-        == len(handover.prices_minor)
-        == len(set(body.ticket_numbers))
-        == len(body.discounts or body.ticket_numbers)
+        and all(length == ticket_count for length in lengths)
         and set(body.ticket_numbers) <= {ticket.number for ticket in registration.items}
         and all(
             1 <= charge.ticket_number <= ticket_count and charge.amount_minor > 0

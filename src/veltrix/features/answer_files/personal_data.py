@@ -34,7 +34,9 @@ class AnswerFileData(PersonalDataStore):
             for subject_event in subject.events
         }
         answers: list[object] = []
-        for event_data in (event_data for event_data in export.events if event_data.event in forms):
+        for event_data in export.events:
+            if event_data.event not in forms:
+                continue
             answer_sets = [ticket.answers for ticket in event_data.tickets]
             for order in event_data.registrations:
                 answer_sets += [order.answers or {}, *(ticket.answers or {} for ticket in order.items)]
@@ -47,11 +49,9 @@ class AnswerFileData(PersonalDataStore):
         remaining_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES
         # Skip duplicates, and answers that name no file.
         for answer in dict.fromkeys(map(str, filter(file_name, answers))):
-            content = (
-                await self._files.read(subject.organizer, tokens_by_answer.get(answer, ""))
-                if remaining_bytes > 0
-                else None
-            )
+            content = None
+            if remaining_bytes > 0:
+                content = await self._files.read(subject.organizer, tokens_by_answer.get(answer, ""))
             remaining_bytes -= len(content or b"")
             export.files.append(KeptFile(answer, content))
 

@@ -415,16 +415,14 @@ class BulkActions:
         else:
             body = msgspec.convert({_TAG_FIELDS[params.action]: [params.tag]}, NoteBody)
             problems = await self._tags.change_tags(context.organizer, context.job.by, unchanged, body)
-        return [
-            ItemResult(
-                REFUSED,
-                registration_id,
-                explanation=explain_problem(problems[registration_id], context.job.language),
-            )
-            if registration_id in problems
-            else ItemResult(CHANGED if registration is None else DONE, registration_id)
-            for registration_id, _, registration in chunk
-        ]
+        results = []
+        for registration_id, _, registration in chunk:
+            if registration_id in problems:
+                explanation = explain_problem(problems[registration_id], context.job.language)
+                results.append(ItemResult(REFUSED, registration_id, explanation=explanation))
+            else:
+                results.append(ItemResult(CHANGED if registration is None else DONE, registration_id))
+        return results
 
     async def _select(self, context: _Context) -> NextStep:
         """Store the selected registrations with their versions, and the amounts for the preview."""
@@ -513,12 +511,13 @@ class BulkActions:
 
     async def _plan_chunk(self, context: _Context) -> list[_RegistrationPlan]:
         event = (await self._event_cache.find(context.event)).event
-        return [
-            _RegistrationPlan(registration_id, version, result=CHANGED)
-            if registration is None
-            else await self._plan_registration(context.params, event, registration)
-            for registration_id, version, registration in await self._next_chunk(context)
-        ]
+        plans = []
+        for registration_id, version, registration in await self._next_chunk(context):
+            if registration is None:
+                plans.append(_RegistrationPlan(registration_id, version, result=CHANGED))
+            else:
+                plans.append(await self._plan_registration(context.params, event, registration))
+        return plans
 
     async def _plan_registration(
         self, params: ActionParams, event: Event, registration: Registration

@@ -159,22 +159,22 @@ class DoorRefundOperations:
         That happens if the fee equals the price, or if the remaining tickets lose a quantity discount.
         """
         decision, change = await self._queries.decision(commands.command_id("cancel")) or (None, None)
-        if (
-            not (decision and change)
-            or decision.outcome is not Outcome.ACCEPTED
-            or not (cancelled := change.fact.registration)
-        ):
+        if not decision or not change or decision.outcome is not Outcome.ACCEPTED:
             return False
-        return statement_of(commands.cached_event.event, cancelled).paid_minor > 0 and not _refundable(
-            cancelled, ticket_numbers
-        )
+        cancelled = change.fact.registration
+        if not cancelled:
+            return False
+        paid_minor = statement_of(commands.cached_event.event, cancelled).paid_minor
+        return paid_minor > 0 and not _refundable(cancelled, ticket_numbers)
 
     async def _already_refunded(self, commands: DoorCommands) -> Counter[MoneySource]:
         """Return what earlier attempts of this request have refunded, by payment method."""
         amounts = Counter[MoneySource]()
         for source in DOOR_SOURCES:
             _, change = await self._queries.decision(commands.command_id(source)) or (None, None)
-            for entry in change.fact.entries if change else ():
+            if not change:
+                continue
+            for entry in change.fact.entries:
                 if entry.kind is EntryKind.REFUND:
                     amounts[source] += entry.amount_minor
         return amounts

@@ -125,18 +125,18 @@ class AccessCodeOperations:
         if cached_event.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         code = self.find_valid_code(request, cached_event, body.code)
-        uses_left = (
-            None
-            if code.uses is None
-            else code.uses - times_used(await self._use_counts(cached_event), code.hash)
-        )
+        uses_left = None
+        if code.uses is not None:
+            uses_left = code.uses - times_used(await self._use_counts(cached_event), code.hash)
         if uses_left is not None and uses_left <= 0:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
         prices = []
         locked = locked_ticket_types(cached_event.event.spec)
         for ticket_type in cached_event.event.spec.ticket_types:
             needs_code = ticket_type.hidden or ticket_type.key in locked
-            if code.unlocks((ticket_type.key,)) if needs_code else code.applies_to((ticket_type.key,)):
+            type_keys = (ticket_type.key,)
+            is_offered = code.unlocks(type_keys) if needs_code else code.applies_to(type_keys)
+            if is_offered:
                 prices.append(
                     CodePrice(ticket_type.key, Price(price_with(code, ticket_type), ticket_type.currency))
                 )

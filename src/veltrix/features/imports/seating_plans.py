@@ -144,5 +144,7 @@ def _pool_keys(rows: list[FileRow]) -> dict[str, str]:
     area_by_key: dict[str, str] = {}
     for area in dict.fromkeys(seat.area for row in rows for seat in row.seats):
         key = re.sub(r"[^a-z0-9]+", "-", _in_ascii(area))[:50].strip("-") or DEFAULT_POOL
-        area_by_key[f"{key}-{len(area_by_key) + 1}" if key in area_by_key else key] = area
+        if key in area_by_key:
+            key = f"{key}-{len(area_by_key) + 1}"
+        area_by_key[key] = area
     return {area: key for key, area in area_by_key.items()}

@@ -64,9 +64,12 @@ def _rows(lines: Sequence[str]) -> tuple[list[list[str]], str]:
     """The rows and their separator; no rows if the lines are no table."""
     try:
         # A constant `score` favours no row as the heading, and `damaged` tolerates stray quotation marks.
-        return read_delimited("\n".join(lines), rows_max=len(lines), score=lambda _: 0, damaged=True)[:2]
+        rows, separator, _ = read_delimited(
+            "\n".join(lines), rows_max=len(lines), score=lambda _: 0, damaged=True
+        )
     except UnreadableFile:
         return [], ""
+    return rows, separator
 
 
 def _is_heading(line: str, matcher: HeadingMatcher) -> bool:
@@ -89,24 +92,19 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
         for person in read_line(line):
             is_bare_address = has_one_address and "@" in person.address and not person.name
             # Use the previous line if it resembles the address, or looks like a full name ("Ada Lovelace").
+            resembles_name = " " in pending_name and pending_name.istitle()
             if (
                 pending_name
                 and is_bare_address
-                and (
-                    occurs_in(pending_name, person.address)
-                    or (" " in pending_name and pending_name.istitle())
-                )
+                and (resembles_name or occurs_in(pending_name, person.address))
             ):
                 yield with_adjacent_name(person, [pending_name])
                 pending_name = ""
                 continue
             if pending_name:
                 yield PastedPerson("", pending_name)
-            pending_name = (
-                person.address
-                if "@" not in line and not previous_lacks_name and is_name(person.address)
-                else ""
-            )
+            is_lone_name = "@" not in line and not previous_lacks_name and is_name(person.address)
+            pending_name = person.address if is_lone_name else ""
             previous_lacks_name = is_bare_address
             if not pending_name:
                 yield person

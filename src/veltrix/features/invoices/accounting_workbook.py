@@ -122,7 +122,8 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
     yield sheet("sales", _SALE_COLUMNS, _sale_rows(books, language))
     yield sheet("owed", _OPEN_AMOUNT_COLUMNS, _owed_rows(books, language))
     # The last two sheets come from the payment providers' statements. A row names each unread statement.
-    if rows := [[labels[name], *amount] for name, *amount in books.provider.lines()]:
+    rows = [[labels[name], currency, amount_minor] for name, currency, amount_minor in books.provider.lines()]
+    if rows:
         if books.provider.is_itemized and len(books.provider.statements) > 1:
             rows += [
                 [labels["closing_at"].format(provider=account.capitalize()), currency, amount_minor]
@@ -214,14 +215,16 @@ def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]
     # An id that we generated for an import or a refund file means nothing to the accountant. The row then
     # shows the reference that the buyer was asked to quote.
     is_internal = not reference or is_imported_reference(reference) or is_file_id(reference)
+    if line.entry.kind in CHARGEBACK_KINDS:
+        source = kinds[line.entry.kind]
+    else:
+        source = labels["sources"][line.entry.source]
     return [
         line.entry.day,
         report.title(line.row.event, language),
         line.details.payer or labels["erased_person"],
         ", ".join(report.invoice_names(line.orders, line.paid_tickets)),
-        kinds[line.entry.kind]
-        if line.entry.kind in CHARGEBACK_KINDS
-        else labels["sources"][line.entry.source],
+        source,
         line.details.payment_reference if is_internal else reference,
         line.row.currency,
         line.amount_minor,

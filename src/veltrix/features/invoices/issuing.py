@@ -157,11 +157,10 @@ class InvoiceService:
         Return None if the person was erased.
         """
         contact = await find_buyer(self._ports.queries, registration, bill.order)
-        event_id, encrypted_person = (
-            (contact.registration.event, contact.payload)
-            if contact
-            else (registration.event, registration.payload)
-        )
+        if contact:
+            event_id, encrypted_person = contact.registration.event, contact.payload
+        else:
+            event_id, encrypted_person = registration.event, registration.payload
         (person,) = await decrypt_payloads(self._ports.vault, event_id, [encrypted_person])
         return person
 
@@ -378,11 +377,9 @@ class InvoiceService:
                 for invoice, texts in await self.read(bill.registration)
                 if invoice is bill.documents[-1]
             )
-        return (
-            await read_requested_invoice(self._ports.vault, bill.registration)
-            if bill.has_pending_request
-            else None
-        )
+        if bill.has_pending_request:
+            return await read_requested_invoice(self._ports.vault, bill.registration)
+        return None
 
     async def buyer(self, registration: Registration) -> Buyer | None:
         """The recipient of the invoice for the holder's own order, if one was issued or asked for."""
@@ -480,10 +477,8 @@ def _buyer_holder_version(bill: Bill) -> int | None:
 def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language: str) -> None:
     """Raises `Problem` if the buyer's address is invalid or lacks something that this invoice needs."""
     total = bill.registration.currency, bill.total_minor
-    if faults := [
-        *check_buyer("/buyer", buyer),
-        *_address_faults("/buyer", buyer, details, total, language),
-    ]:
+    faults = [*check_buyer("/buyer", buyer), *_address_faults("/buyer", buyer, details, total, language)]
+    if faults:
         raise invalid_body(*faults)
 
 
@@ -500,10 +495,8 @@ def _repeats_open_invoice(
     may_correct_texts = by_organizer or len(bill.documents) < limits.INVOICES_BY_BUYER_MAX
     # An invoice requested at checkout for several dates stores the attendees' names only for the first date,
     # so a name also counts as printed if it appears under another ticket number.
-    printed_names, invoiced_numbers = (
-        previous_texts.names,
-        {number for line in bill.invoiced_lines for number in line.ticket_numbers},
-    )
+    printed_names = previous_texts.names
+    invoiced_numbers = {number for line in bill.invoiced_lines for number in line.ticket_numbers}
     has_current_names = all(
         name == printed_names[number] if number in printed_names else name in printed_names.values()
         for number, name in texts.names.items()
@@ -547,8 +540,9 @@ def _address_faults(
     """
     if details.receipts or not needs_address(*total):
         return
-    above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[total[0]]
-    above = {"above": amount(above_minor, total[0], language_of(language))}
+    currency, _ = total
+    above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[currency]
+    above = {"above": amount(above_minor, currency, language_of(language))}
     for name in _buyer_party(details, buyer, "").missing_address_fields():
         yield FieldFault(f"{pointer}/{name}", "invoice_address", above)
 

@@ -318,11 +318,9 @@ class _InvoiceLayout:
 
     def _notes(self) -> list[str]:
         has_untaxed_price = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)
-        exemption_note = (
-            (self._content.exempt or self._words["exempt"])
-            if has_untaxed_price and not self._content.receipt
-            else ""
-        )
+        exemption_note = ""
+        if has_untaxed_price and not self._content.receipt:
+            exemption_note = self._content.exempt or self._words["exempt"]
         if exemption_note and self._has_vat:  # the exemption applies only to the untaxed lines
             colon = texts(self._invoice.language, "formats")["colon"]
             exemption_note = f"{format_percent(0, self._invoice.language)}{colon} {exemption_note}"

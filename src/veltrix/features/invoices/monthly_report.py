@@ -139,10 +139,14 @@ class _InvoicedOrder:
 
         If the order has separate invoices, the unpaid amount is attributed to the newest ones first.
         """
-        valid, open_minor = self.valid_invoices(), self.open_minor()
+        valid = self.valid_invoices()
+        open_minor = self.open_minor()
         own = [document for document in valid if document.order == order_id]
         if not any(document.invoice.separate for document in own):
-            return [((own or valid or self.invoices())[-1], open_minor)] if valid or open_minor else []
+            if not valid and not open_minor:
+                return []
+            candidates = own or valid or self.invoices()
+            return [(candidates[-1], open_minor)]
         asked = [(document.key, owed_minor(document.invoice)) for document in reversed(own)]
         prepaid = [(document.key, document.invoice.paid_minor) for document in reversed(own)]
         unpaid = list(take_in_order(open_minor, asked + prepaid))
@@ -226,9 +230,8 @@ class MonthlyReport:
         entries = [journal_row.row for journal_row in rows if isinstance(journal_row.row, Entry)]
         day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact_row.row.day)
         for charge in charges:
-            if (order := self._find_invoiced_order(charge.order)) and self._month_of(
-                fact_row, charge.day
-            ) <= self.month:
+            order = self._find_invoiced_order(charge.order)
+            if order and self._month_of(fact_row, charge.day) <= self.month:
                 order.charged_minor += charge.amount_minor
         for journal_row in rows:
             if isinstance(journal_row.row, Entry):
@@ -257,13 +260,13 @@ class MonthlyReport:
         if isinstance(entry := journal_row.row, Entry):
             # An entry moves money between two bookkeeping accounts ("pots"). The sign is 1 if the money
             # enters the registration, -1 if it leaves, and 0 otherwise.
-            inflow_sign = (entry.from_pot in POTS_OUTSIDE_ACCOUNT) - (entry.to_pot in POTS_OUTSIDE_ACCOUNT)
+            inflow_sign = _sign(entry.from_pot in POTS_OUTSIDE_ACCOUNT, entry.to_pot in POTS_OUTSIDE_ACCOUNT)
             self._money_held[entry.payment, journal_row.registration, payer_order_id] += (
                 inflow_sign * entry.amount_minor
             )
             # A chargeback takes money from `DISPUTED`. Deducting it from an order, or winning the dispute,
             # puts the money back.
-            if dispute_sign := (entry.from_pot is Pot.DISPUTED) - (entry.to_pot is Pot.DISPUTED):
+            if dispute_sign := _sign(entry.from_pot is Pot.DISPUTED, entry.to_pot is Pot.DISPUTED):
                 self._pending_chargebacks[entry.payment] += dispute_sign * entry.amount_minor
 
     def open_amounts(self) -> list[OpenAmount]:
@@ -313,9 +316,8 @@ class MonthlyReport:
         elif entry.kind is EntryKind.CHARGEBACK_OFFSET:
             self._sums[journal_row.currency, "not_offset"] -= amount_minor
         else:
-            self._sums[journal_row.currency, "refunds" if entry.kind in REFUND_KINDS else "payments"] += (
-                amount_minor
-            )
+            total_name = "refunds" if entry.kind in REFUND_KINDS else "payments"
+            self._sums[journal_row.currency, total_name] += amount_minor
             self.cash_entries.append(CashEntry(journal_row, entry, origin))
 
     def _add_sale(self, fact_row: JournalRow, day: str, sale: Sale) -> None:
@@ -432,6 +434,12 @@ class MonthlyReport:
             is_itemized=True,
             names_paid_invoices=True,
         )
+
+
+def _sign(increases: bool, decreases: bool) -> int:
+    if increases == decreases:
+        return 0
+    return 1 if increases else -1
 
 
 def _invoiced_orders(documents: Sequence[ReportDocument]) -> dict[str, str]:

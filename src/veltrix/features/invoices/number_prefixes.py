@@ -183,12 +183,16 @@ def default_stem(slug: str, starts_local: str) -> str:
     """
     name = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
     if dated := re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", name):
-        day = f"-{''.join(dated.groups()[1:])}"
-        return (dated[1] if len(dated[1] + day) <= _STEM_MAX_CHARS else _abbreviation(dated[1])) + day
+        title, year, month, day = dated.groups()
+        date_suffix = f"-{year}{month}{day}"
+        if len(title + date_suffix) > _STEM_MAX_CHARS:
+            title = _abbreviation(title)
+        return title + date_suffix
     return name if len(name) <= _STEM_MAX_CHARS else _abbreviation(name) + starts_local[2:4]
 
 
 def _abbreviation(name: str) -> str:
     """The initials of several words, or the first letters of one."""
     words = [word for word in name.split("-") if not word[0].isdigit()] or [name.replace("-", "")]
-    return ("".join(word[0] for word in words) if len(words) > 1 else words[0])[:_ABBREVIATION_CHARS]
+    letters = "".join(word[0] for word in words) if len(words) > 1 else words[0]
+    return letters[:_ABBREVIATION_CHARS]

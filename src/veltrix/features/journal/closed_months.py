@@ -124,5 +124,6 @@ class ClosingStore:
 
 
 def next_month(month: str) -> str:
+    # Months count from 1 and the index from 0, so reading the month as an index advances it by one.
     year, index = divmod(int(month[:4]) * 12 + int(month[5:]), 12)
     return f"{year:04}-{index + 1:02}"

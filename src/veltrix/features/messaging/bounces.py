@@ -187,10 +187,11 @@ class BounceHandler:
         ids = [notice_id for notice_id in token_ids if notice_id is not None] or list(
             report.notices[:_REFERENCES_MAX]
         )
-        notice_filter = NoticeFilter(organizer=organizer, ids=tuple(ids))
-        for delivery in await self.deliveries.search(notice_filter, None, _REFERENCES_MAX) if ids else ():
-            if not delivery.notice.to_endpoint:  # webhooks are notices too, but cannot bounce
-                return delivery
+        if ids:
+            notice_filter = NoticeFilter(organizer=organizer, ids=tuple(ids))
+            for delivery in await self.deliveries.search(notice_filter, None, _REFERENCES_MAX):
+                if not delivery.notice.to_endpoint:  # webhooks are notices too, but cannot bounce
+                    return delivery
         raise Problem("unknown_notice")
 
     async def _suppress(self, notice: Notice, reason: Reason, status: str) -> bool:

@@ -182,11 +182,9 @@ class MessageSender:
     async def _dates(self, key: ApiKey, event: Event, message: Message) -> list[Event]:
         """Return the events whose attendees get the message."""
         body = message.body
-        return (
-            [event, *await self.series.other_dates(key, event, body.dates, body.to)]
-            if body.dates
-            else [event]
-        )
+        if not body.dates:
+            return [event]
+        return [event, *await self.series.other_dates(key, event, body.dates, body.to)]
 
     async def stop(self, record: Record[Message]) -> None:
         """Stop the job and delete the queued text of a message that was stopped or rescheduled."""
@@ -248,14 +246,14 @@ class MessageSender:
             return Step.DONE
         if record.value.body.earlier and _is_cancelled_since(record.value, event):
             return await self._finish(record, "cancelled")
-        waits_for_earlier_message, changed_ms = (
-            await self._check_barriers(context.organizer, barrier) if barrier else (False, 0)
-        )
-        if (
-            wait_ms := _PAUSE_MS
-            if waits_for_earlier_message
-            else await self._backlog_wait_ms(context, is_awaited=changed_ms > 0)
-        ):
+        waits_for_earlier_message, changed_ms = False, 0
+        if barrier:
+            waits_for_earlier_message, changed_ms = await self._check_barriers(context.organizer, barrier)
+        if waits_for_earlier_message:
+            wait_ms = _PAUSE_MS
+        else:
+            wait_ms = await self._backlog_wait_ms(context, is_awaited=changed_ms > 0)
+        if wait_ms:
             # Count the registrations early, so that the API can report them as waiting.
             if not (context.job.total or record.value.body.earlier):
                 context.job.total = len(await self._registration_ids(event, record.value))
@@ -290,11 +288,9 @@ class MessageSender:
     def _wait_until_saved(self, context: _Context) -> NextStep:
         """Poll for a message that is still being saved. Give up eventually, in case that process died."""
         context.progress.polls += 1
-        return (
-            At(self._ports.clock.now_ms() + _PAUSE_MS)
-            if context.progress.polls < _SAVE_POLLS_MAX
-            else Step.DONE
-        )
+        if context.progress.polls >= _SAVE_POLLS_MAX:
+            return Step.DONE
+        return At(self._ports.clock.now_ms() + _PAUSE_MS)
 
     async def _begin(
         self, context: _Context, record: Record[Message], event: Event, barrier: Barrier | None
@@ -387,9 +383,9 @@ class MessageSender:
             if registration is None:
                 continue
             # The person who registered comes first, followed by their guests.
-            addressees = all_addressees(registration, NoticeKind.MESSAGE)[
-                : None if message.body.guests else 1
-            ]
+            addressees = all_addressees(registration, NoticeKind.MESSAGE)
+            if not message.body.guests:
+                addressees = addressees[:1]
             if len(recipients) + len(addressees) > limits.ACTION_IDS_MAX:
                 break
             pin_recipients[registration_id] = _recipients_of(addressees)
@@ -568,8 +564,10 @@ def _texts_in(content: Any) -> Iterator[str]:
     """All strings in nested lists and dictionaries."""
     if isinstance(content, str):
         yield content
-    elif isinstance(content, dict | list):
-        for item in content.values() if isinstance(content, dict) else content:
+    elif isinstance(content, dict):
+        yield from _texts_in(list(content.values()))
+    elif isinstance(content, list):
+        for item in content:
             yield from _texts_in(item)
 
 

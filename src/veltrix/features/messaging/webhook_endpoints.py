@@ -315,11 +315,9 @@ class EndpointService:
 
     async def find(self, organizer: str, endpoint_id: str) -> Endpoint:
         """The endpoint. Raises `Problem` unless it belongs to the organizer."""
-        endpoint = (
-            await self.notification_ports.notification_settings.endpoint(endpoint_id)
-            if is_id(ENDPOINT, endpoint_id)
-            else None
-        )
+        endpoint = None
+        if is_id(ENDPOINT, endpoint_id):
+            endpoint = await self.notification_ports.notification_settings.endpoint(endpoint_id)
         if endpoint is None or endpoint.organizer != organizer:
             raise Problem("unknown_endpoint")
         return endpoint
@@ -470,13 +468,12 @@ class EndpointService:
         The store labels every key pair `v1a`, so only the decrypted secret shows whether it is `v2a`.
         """
         now_ms = self.clock.now_ms()
-        return [
-            secret
-            if (plaintext := self._decrypt(secret)) is None
-            else replace(secret, scheme=scheme_of(plaintext))
-            for secret in secrets
-            if secret.ends_ms is None or secret.ends_ms > now_ms
-        ]
+        active = []
+        for secret in secrets:
+            if secret.ends_ms is None or secret.ends_ms > now_ms:
+                plaintext = self._decrypt(secret)
+                active.append(secret if plaintext is None else replace(secret, scheme=scheme_of(plaintext)))
+        return active
 
     async def responses(self, endpoints: list[Endpoint]) -> list[EndpointOut]:
         endpoint_ids = [endpoint.id for endpoint in endpoints]

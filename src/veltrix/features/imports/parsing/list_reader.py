@@ -112,9 +112,9 @@ def _unknown_tickets(
     tickets: TicketNames, rows: list[list[str]], fields: list[str | None], index: int
 ) -> list[str]:
     """Return the column's values that match no ticket type, or [] if it has too many distinct values."""
-    columns = {"categories": index} | (
-        {"variation": fields.index("variation")} if "variation" in fields else {}
-    )
+    columns = {"categories": index}
+    if "variation" in fields:
+        columns["variation"] = fields.index("variation")
     by_name: dict[str, dict[str, str]] = {}
     for row in rows:
         cells = {name: row[column].strip() for name, column in columns.items() if column < len(row)}
@@ -219,8 +219,8 @@ def _find_header_row(rows: list[list[str]], matcher: HeadingMatcher) -> int:
         raise UnreadableFile(*(ReaderFault(f"/{name}", "no_column") for name in REQUIRED_COLUMNS))
     if set(API_COLUMNS) & {cell.strip() for cell in rows[first]}:
         return first
-    best = max(range(first, min(len(rows), first + limits.SPREADSHEET_HEADER_ROWS_MAX)),
-               key=lambda index: matcher.score(rows[index]))  # fmt: skip
+    candidates = range(first, min(len(rows), first + limits.SPREADSHEET_HEADER_ROWS_MAX))
+    best = max(candidates, key=lambda index: matcher.score(rows[index]))
     if matcher.score(rows[best]):
         return best
     top = rows[first : first + limits.SPREADSHEET_HEADER_ROWS_MAX]
@@ -280,12 +280,15 @@ def _convert_rows(
     if has_row_per_ticket:
         for _, group in groupby(valid_rows, lambda number: cell(valid_rows[number], id_field)):
             numbers = list(group)
-            if not is_erased(result := new_result(numbers[0])):
+            result = new_result(numbers[0])
+            if not is_erased(result):
                 body = converter.convert_ticket_rows([valid_rows[number] for number in numbers], result)
-                result.body, result.arrangement = msgspec.Raw(_encoder.encode(body)), converter.arrangement
+                result.body = msgspec.Raw(_encoder.encode(body))
+                result.arrangement = converter.arrangement
                 yield result
         return
     for order in converter.group_orders(valid_rows.items()):
-        if not is_erased(result := new_result(order[0].number)):
+        result = new_result(order[0].number)
+        if not is_erased(result):
             result.body = msgspec.Raw(_encoder.encode(converter.convert_order(order, result)))
             yield result

@@ -91,5 +91,7 @@ def _with_aisles(seats: list[FileSeat]) -> list[FileSeat]:
     row = seats[:1]
     widest = _AISLE_WIDTH * median_low(gaps)
     for seat, gap in zip(seats[1:], gaps, strict=True):
-        row += [seat._replace(text=AISLE), seat] if gap > widest else [seat]
+        if gap > widest:
+            row.append(seat._replace(text=AISLE))
+        row.append(seat)
     return row

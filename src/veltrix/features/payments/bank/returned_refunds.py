@@ -75,9 +75,10 @@ class ReturnedRefunds:
         for plan in sorted(plans, key=lambda plan: not plan.matches):
             payment = plan.payment
             iban = iban_of(plan.payment)
+            lookup_keys = [match.referenced.id for match in plan.matches] or [iban]
             candidates = [
                 transfer
-                for lookup_key in [match.referenced.id for match in plan.matches] or [iban]
+                for lookup_key in lookup_keys
                 for transfer in index.get((payment.amount_minor, lookup_key), ())
                 if transfer.refund not in matched_refunds
                 and (not payment.day or payment.day >= transfer.earliest_day)
@@ -122,10 +123,7 @@ class ReturnedRefunds:
                     iban,
                     earliest_day,
                 )
-                for lookup_key in {
-                    listed_registration_id,
-                    iban,
-                    *(entry.registration for entry in entries),
-                } - {""}:
+                lookup_keys = {listed_registration_id, iban, *(entry.registration for entry in entries)}
+                for lookup_key in lookup_keys - {""}:
                     index[amount_minor, lookup_key].append(transfer)
         return index

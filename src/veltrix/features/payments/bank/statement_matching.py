@@ -139,9 +139,8 @@ class PaymentMatcher:
                     matches.lapsed.add((event_id, number))
                 if is_lapsed or not payable_minor(current):
                     matches.last_days[event_id, number] = _last_day(event, current)
-                if not scope.key.can_access_event(current.event) or not any(
-                    map(scope.includes, (event_id, current.event))
-                ):
+                is_in_scope = scope.includes(event_id) or scope.includes(current.event)
+                if not scope.key.can_access_event(current.event) or not is_in_scope:
                     matches.out_of_scope[event_id, number] = current.event
                     continue
                 booking = await self._allocator.payable_occurrences(
@@ -200,9 +199,9 @@ class PaymentMatcher:
         missing = set(numbers)
         async for page in self._readable(event, registration_pages(self._queries, Filter(event))):
             for registration in page:
-                for number, payer in (
-                    payers_by_number(registration).items() if registration.item_numbers() else ()
-                ):
+                if not registration.item_numbers():
+                    continue
+                for number, payer in payers_by_number(registration).items():
                     if number in missing:
                         missing.remove(number)
                         yield number, registration, payer
