@@ -170,9 +170,14 @@ class Statement:
     @property
     def states(self) -> tuple[PaymentState, ...]:
         """The applicable payment states; empty if there is nothing to pay or refund."""
-        states = (PaymentState.DUE,) * bool(self.due_minor)
-        states += (PaymentState.REFUND_OWED,) * bool(self.refundable_minor)
-        return states or (PaymentState.PAID,) * bool(self.total_minor)
+        states = []
+        if self.due_minor:
+            states.append(PaymentState.DUE)
+        if self.refundable_minor:
+            states.append(PaymentState.REFUND_OWED)
+        if not states and self.total_minor:
+            states.append(PaymentState.PAID)
+        return tuple(states)
 
     @property
     def returnable_minor(self) -> int:

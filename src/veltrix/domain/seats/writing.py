@@ -40,9 +40,8 @@ def write_hall(sections: Iterable[Section]) -> str:
 
 def _write_cells(row: Row) -> tuple[str, str]:
     """Return the pool of the row's first ordinary seat ("" if it has none), and the text for its cells."""
-    first_pool = pool = next(
-        (seat.pool for seat in row.cells if seat and seat.kind not in WHEELCHAIR_KINDS), ""
-    )
+    first_pool = next((seat.pool for seat in row.cells if seat and seat.kind not in WHEELCHAIR_KINDS), "")
+    pool = first_pool
     words = []
     for pool_and_kind, cells in groupby(row.cells, lambda seat: (seat.pool, seat.kind) if seat else None):
         if pool_and_kind is None:

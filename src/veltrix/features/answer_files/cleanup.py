@@ -43,8 +43,10 @@ class AnswerFileCleanup:
             decided = await self._ports.queries.decision(command)
             if decided is None:
                 retention_ms = limits.UNDECIDED_UPLOAD_KEPT_MS
-            elif decided[0].outcome is Outcome.ACCEPTED:
-                registrations.append(decided[0].subject)  # the id of the command's registration
+                continue
+            decision, _ = decided
+            if decision.outcome is Outcome.ACCEPTED:
+                registrations.append(decision.subject)  # the id of the command's registration
         for registration in registrations:
             if await self._has_file(registration, record.id):
                 await self._files.count_as_used(record)

@@ -614,13 +614,8 @@ class DoorAccess:
     async def _attendee_names(self, registration_ids: Iterable[str]) -> dict[int, str]:
         """The attendee names of these registrations, by ticket number."""
         queries = self._ports.queries
-        registrations = [
-            registration
-            for registration in [
-                await queries.registration(registration_id) for registration_id in registration_ids
-            ]
-            if registration
-        ]
+        loaded = [await queries.registration(registration_id) for registration_id in registration_ids]
+        registrations = [registration for registration in loaded if registration]
         tickets = await self._tickets.tickets_of(registrations)
         return {ticket.ticket_number: ticket.name for door_tickets in tickets for ticket in door_tickets}
 

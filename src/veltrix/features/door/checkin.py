@@ -161,13 +161,10 @@ class CheckInOperations:
         links = self._links
         scan = parse_scan(body.ticket_code)
         # A QR code may name its event. A bare ticket code does not, and then `scan.event` is empty.
-        claim = (
-            await verify_ticket(links, self._queries, cached_event.event.id, scan.ticket_code)
-            if scan.event in ("", cached_event.event.id)
-            else None
-        )
-        if claim is not None:
-            return claim
+        if scan.event in ("", cached_event.event.id):
+            claim = await verify_ticket(links, self._queries, cached_event.event.id, scan.ticket_code)
+            if claim is not None:
+                return claim
         problem = Problem("invalid_ticket")
         # Search only the organizer's own events, so that nothing is revealed about those of others.
         queries = self._queries

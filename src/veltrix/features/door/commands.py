@@ -209,4 +209,7 @@ class DoorCommands:
         if not undo and not caller.startswith(KEY):
             scan = replace(scan, device=caller)
         # Each ticket needs its own step name: "check in", "check in 1", "undo check in 1" and so on.
-        return await self.submit(f"{'undo ' if undo else ''}check in{f' {index}' if index else ''}", scan)
+        step = "undo check in" if undo else "check in"
+        if index:
+            step += f" {index}"
+        return await self.submit(step, scan)

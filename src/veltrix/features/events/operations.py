@@ -462,7 +462,9 @@ class EventOperations:
         if not limited or (head := await self._queries.head(view.partition)) is None:
             return [], UNSET
         orders = Filter(view.event.id, ACTIVE, ticket_type=",".join(limited))
-        return [] if await self._queries.registrations(orders, after=-1, limit=1) else limited, head.next_seq
+        has_orders = await self._queries.registrations(orders, after=-1, limit=1)
+        unordered = [] if has_orders else limited
+        return unordered, head.next_seq
 
     @_status_operation("open", "Open or reopen registration", Refusal.EVENT_POSTPONED)
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:

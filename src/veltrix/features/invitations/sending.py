@@ -161,11 +161,10 @@ class InvitationSender:
             if INVITATIONS in blocked_categories
         }
         sendable = [invitation for invitation in due if invitation.number not in suppressed]
-        batch = (
-            sendable
-            if params.is_cancellation
-            else sendable[: await self._quota.take(event.organizer, len(sendable))]
-        )
+        batch = sendable
+        if not params.is_cancellation:
+            allowed_count = await self._quota.take(event.organizer, len(sendable))
+            batch = sendable[:allowed_count]
         if batch or suppressed:
             await self._send(context, event, block, batch, suppressed)
         if len(batch) < len(sendable):

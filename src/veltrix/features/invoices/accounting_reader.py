@@ -108,10 +108,9 @@ class BooksReader:
         closing = closed_months.closings.get(month)
         zones = [terms.time_zone for terms in (await self._orders.event_terms(organizer)).values()] or ["UTC"]
         should_close = closing is None and _is_over(month, zones, now_ms)
-        late_statements = (
-            {} if closing is None else await self._late_statements(organizer, closed_months, closing)
-        )
+        late_statements: dict[str, bool] = {}
         if closing is not None:
+            late_statements = await self._late_statements(organizer, closed_months, closing)
             is_read_by_account = closing.statements | late_statements
             cutoff_ms = closing.closed_ms
         else:
@@ -163,9 +162,9 @@ class BooksReader:
         awaited = [
             account for account in closing.statements if closed.awaits_statement(closing.month, account)
         ]
-        is_read = (
-            await self._statements.read_until(organizer, closing.closed_ms, required=False) if awaited else {}
-        )
+        if not awaited:
+            return {}
+        is_read = await self._statements.read_until(organizer, closing.closed_ms, required=False)
         return {account: True for account in awaited if is_read.get(account)}
 
     async def _load_buyers(self, report: MonthlyReport, give_way: Throttle) -> dict[str, Buyer]:
@@ -208,7 +207,8 @@ class BooksReader:
 
         If no buyer was recorded, the ticket holder at that time is used instead.
         """
-        queries, (partition, seq) = self._ports.queries, fact
+        queries = self._ports.queries
+        partition, seq = fact
         # Read exactly this fact: the first one after `seq - 1`.
         (numbered,) = await queries.facts(partition, seq - 1, 1)
         snapshot = numbered.fact.registration

@@ -208,10 +208,14 @@ def _notes(request: _RenderRequest, invoice: Invoice, content: InvoiceTexts | No
     placeholders["amount"] = amount(invoice.total_minor(), invoice.currency, request.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
     placeholders["days"] = " · ".join(format_day(day, request.language) for day in days)
-    note_keys = ["dates_receipt" if content is not None and content.receipt else "dates"] if days else []
+    note_keys = []
+    if days:
+        note_keys.append("dates_receipt" if content is not None and content.receipt else "dates")
     charged = charged_to(order, request.event, request.registration, invoice.language)
-    note_keys += ["settled"] if is_settled(invoice, charged.paid_for(invoice, invoices)) else []
-    note_keys += ["no_address"] if content is not None and lacks_address(invoice, content) else []
+    if is_settled(invoice, charged.paid_for(invoice, invoices)):
+        note_keys.append("settled")
+    if content is not None and lacks_address(invoice, content):
+        note_keys.append("no_address")
     return [templates[key].format(**placeholders) for key in note_keys]
 
 

@@ -228,11 +228,18 @@ class Bill:
             for number in line.ticket_numbers
             if line.day and not line.kept
         }
-        return self.invoice is not None and all(
-            line.day == day_by_ticket.get(line.ticket_numbers[0], starts[:_DATE_CHARS])
-            if line.day
-            else (invoice.starts, invoice.ends) == (starts, ends)
-            and not (invoice.undated and self.cached_event.event.spec.has_date())
+        if self.invoice is None:
+            return False
+
+        def is_current(invoice: Invoice, line: InvoiceLine) -> bool:
+            if line.day:
+                return line.day == day_by_ticket.get(line.ticket_numbers[0], starts[:_DATE_CHARS])
+            if (invoice.starts, invoice.ends) != (starts, ends):
+                return False
+            return not (invoice.undated and self.cached_event.event.spec.has_date())
+
+        return all(
+            is_current(invoice, line)
             for invoice in self.open_invoices
             for line in without_tickets(invoice.lines, self._split_off_tickets)
             if not line.kept

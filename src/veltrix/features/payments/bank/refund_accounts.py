@@ -210,30 +210,27 @@ class RefundAccounts:
         for registration_id, pending_entries in pending.items():
             registration_routes = [route for route in routes if route.line.registration == registration_id]
             for pending_entry in pending_entries:
-                if entry_routes := [
+                entry_routes = [
                     route for route in registration_routes if entries_with(route.line, [pending_entry])
-                ]:
-                    transfers.setdefault(
-                        (pending_entry.file.id, pending_entry.entry.transfer_key), []
-                    ).append((pending_entry, entry_routes))
-        first_entries = [transfer_entries[0][0] for transfer_entries in transfers.values()]
-        return [
-            RefundDestination(
+                ]
+                if entry_routes:
+                    transfer_id = pending_entry.file.id, pending_entry.entry.transfer_key
+                    transfers.setdefault(transfer_id, []).append((pending_entry, entry_routes))
+        first_entries = [first_entry for (first_entry, _), *_ in transfers.values()]
+        accounts = await self.accounts_in_files(first_entries)
+        destinations = []
+        for first_entry, entries, account in zip(first_entries, transfers.values(), accounts, strict=True):
+            transfer_routes = [route for _, entry_routes in entries for route in entry_routes]
+            destination = RefundDestination(
                 account=account,
-                amount_minor=sum(pending_entry.entry.amount_minor for pending_entry, _ in transfer_entries),
-                paid_from=other_accounts(
-                    account, (route for _, entry_routes in transfer_entries for route in entry_routes)
-                ),
-                is_other_account=is_other_account(
-                    account, [route for _, entry_routes in transfer_entries for route in entry_routes]
-                ),
+                amount_minor=sum(pending_entry.entry.amount_minor for pending_entry, _ in entries),
+                paid_from=other_accounts(account, transfer_routes),
+                is_other_account=is_other_account(account, transfer_routes),
                 file=first_entry.file.id,
                 is_outdated=account is None or await self.is_account_outdated(first_entry.entry),
             )
-            for first_entry, transfer_entries, account in zip(
-                first_entries, transfers.values(), await self.accounts_in_files(first_entries), strict=True
-            )
-        ]
+            destinations.append(destination)
+        return destinations
 
     async def is_account_outdated(self, entry: RefundFileEntry) -> bool:
         """Whether the entry's account was entered before an address correction, perhaps by a stranger."""
@@ -274,8 +271,9 @@ class RefundAccounts:
         ):
             raise Problem("person_erased")
         await self._accounts.forget_returned(organizer, contact.order, account.iban)
-        for other, _ in occurrences if may_roll_back else ():
-            await self._accounts.save_for_registration(organizer, other, account, now_ms, entered=True)
+        if may_roll_back:
+            for other, _ in occurrences:
+                await self._accounts.save_for_registration(organizer, other, account, now_ms, entered=True)
         view = await self.view(registration, order)  # a file may have been made meanwhile
         if view.is_fixed and view.account != account:
             raise Problem("refund_in_file")
@@ -378,11 +376,9 @@ class RefundAccounts:
         """Return `paid_from`, or None if it is the organizer's, which old releases mistook for the
         payer's.
         """
-        return (
-            None
-            if paid_from is None or paid_from.iban in await self.organizer_accounts.ibans(event)
-            else paid_from
-        )
+        if paid_from is None or paid_from.iban in await self.organizer_accounts.ibans(event):
+            return None
+        return paid_from
 
     async def _first_buyers_account(
         self, event: Event, registration: Registration, line: PaymentLine
@@ -543,18 +539,20 @@ def is_other_account(account: BankAccount | None, routes: Sequence[RefundRoute])
 def _destinations_by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list[RefundDestination]:
     by_iban = dict[str, list[tuple[RefundRoute, int]]]()
     for route, amount_minor in amounts:
-        by_iban.setdefault("" if route.account is None else route.account.iban, []).append(
-            (route, amount_minor)
-        )
-    return [
-        RefundDestination(
-            account=parts[0][0].account,
+        iban = "" if route.account is None else route.account.iban
+        by_iban.setdefault(iban, []).append((route, amount_minor))
+    destinations = []
+    for parts in by_iban.values():
+        routes = [route for route, _ in parts]
+        account = routes[0].account
+        destination = RefundDestination(
+            account=account,
             amount_minor=sum(amount_minor for _, amount_minor in parts),
-            paid_from=other_accounts(parts[0][0].account, (route for route, _ in parts)),
-            is_other_account=is_other_account(parts[0][0].account, [route for route, _ in parts]),
+            paid_from=other_accounts(account, routes),
+            is_other_account=is_other_account(account, routes),
         )
-        for parts in by_iban.values()
-    ]
+        destinations.append(destination)
+    return destinations
 
 
 def _is_in_file(route: RefundRoute, pending: Iterable[PendingEntry]) -> bool:
