@@ -89,9 +89,10 @@ class DrawAudit:
         if progress is None:
             return
         if fact.kind is FactKind.DRAW_CLOSED:
-            yield from (
-                _check_closing(draw, progress, now_ms) if previous is None else ["the list was fixed twice"]
-            )
+            if previous is None:
+                yield from _check_closing(draw, progress, now_ms)
+            else:
+                yield "the list was fixed twice"
         elif fact.kind is FactKind.DRAW_ROUND_FIXED and previous is not None and previous.awaits_relay:
             expected_round = protocol.deciding_round(now_ms, progress.latest_round or 0)
             if (progress.list_hash, progress.round) != (previous.list_hash, expected_round):
@@ -99,7 +100,10 @@ class DrawAudit:
         elif previous is None or (previous.list_hash, previous.round) != (progress.list_hash, progress.round):
             yield "the list or the round changed after closing"
         elif fact.kind is FactKind.DRAW_REVEALED:
-            yield from self._check_reveal(draw, progress) if previous.secret is None else ["a second reveal"]
+            if previous.secret is None:
+                yield from self._check_reveal(draw, progress)
+            else:
+                yield "a second reveal"
         elif fact.kind is FactKind.DRAW_FINISHED:
             yield from _check_results(draw, progress)
             self._draws[event.id] = _Draw(terms, progress)

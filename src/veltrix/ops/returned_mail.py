@@ -51,9 +51,8 @@ async def _open_ledger_and_vault(config: Config, stack: AsyncExitStack) -> tuple
 
         name = "veltrix-bounce"
         postgres = await open_postgres(config, name, REGISTRATION_ROLE, stack)
-        return PostgresLedger(postgres), PostgresVault(
-            await open_postgres(config, name, REGISTRATION_ROLE, stack, vault=True)
-        )
+        vault_postgres = await open_postgres(config, name, REGISTRATION_ROLE, stack, vault=True)
+        return PostgresLedger(postgres), PostgresVault(vault_postgres)
     DataDirectory.of(config).refuse_unusable()
     directory = config.data.directory
     ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)

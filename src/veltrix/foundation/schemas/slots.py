@@ -99,10 +99,8 @@ class SlotLists:
 
     def encoded(self, view: EventView) -> bytes:
         cached_view, body = self._lists.get(view.event.id, (None, b""))
-        if cached_view is None or (cached_view.event, cached_view.slots_taken) != (
-            view.event,
-            view.slots_taken,
-        ):
+        inputs = (view.event, view.slots_taken)
+        if cached_view is None or (cached_view.event, cached_view.slots_taken) != inputs:
             body = msgspec.json.encode(slots_out(view))
         self._lists[view.event.id] = view, body
         return body

@@ -280,7 +280,11 @@ class HttpRequest:
             return {}
         taken, others = list[bytes](), list[bytes]()
         for pair in self.scope["query_string"].split(b"&"):
-            (taken if unquote(pair.partition(b"=")[0]) in names else others).append(pair)
+            name = unquote(pair.partition(b"=")[0])
+            if name in names:
+                taken.append(pair)
+            else:
+                others.append(pair)
         self.scope = {**self.scope, "query_string": b"&".join(others)}
         return _parse_query(b"&".join(taken), names)
 

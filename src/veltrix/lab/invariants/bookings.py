@@ -45,9 +45,8 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if fact.kind in _CANCELLED_OR_TRANSFERRED:
             cancelled_or_transferred.add(current.id)
     for booking, events in events_by_booking.items():
-        booked = {
-            registration for registration, event in events.items() if event not in cancelled_events
-        } - cancelled_or_transferred
+        booked = {registration for registration, event in events.items() if event not in cancelled_events}
+        booked -= cancelled_or_transferred
         missing = {
             registration_id for registration_id in booked - confirmed if not underpaid.get(registration_id)
         }

@@ -22,7 +22,8 @@ def leaked_join_links(
     The mail may therefore reflect any state of the registration from that fact on, and the recipient must
     have a confirmed ticket in at least one of these states.
     """
-    urls, versions = dict[str, str](), defaultdict[str, list[tuple[int, Registration]]](list)
+    urls: dict[str, str] = {}
+    versions: defaultdict[str, list[tuple[int, Registration]]] = defaultdict(list)
     for numbered in facts:
         fact = numbered.fact
         if fact.event_after is not None and fact.event_after.spec.join_url:

@@ -231,8 +231,10 @@ class Runner:
         self, script: Script, pause_s: float, request: Request, connection: Connection
     ) -> None:
         """Schedule a retry or a poll. The person's script waits for it."""
-        self.counts.retries += request.polls_for is None
-        self.counts.polls += request.polls_for is not None
+        if request.polls_for is None:
+            self.counts.retries += 1
+        else:
+            self.counts.polls += 1
         failed_target = connection.peer if request.polls_for is None else None
         self._loop.call_later(pause_s, self._resend, script, request, failed_target)
         if connection.alive:
@@ -422,7 +424,8 @@ def _attempt(number: int, request: Request) -> Attempt:
     if outcome is Outcome.UNDECIDED and request.decided_status:
         final_outcome, answer, detail = read_answer(request.decided_status, request.decided_body)
         was_polled_during_run = request.decided_ns is not None
-        outcome = final_outcome if was_polled_during_run or final_outcome is Outcome.WRONG else outcome
+        if was_polled_during_run or final_outcome is Outcome.WRONG:
+            outcome = final_outcome
     return Attempt(
         number=number,
         person=request.person,

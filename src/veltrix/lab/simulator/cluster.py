@@ -267,9 +267,10 @@ class Cluster:
         """Return the host's process; start one if there is none, as a supervisor does."""
         if host.process is None:
             host.start_count += 1
-            (self.old_release_hosts.add if host.release == OLD_RELEASE else self.old_release_hosts.discard)(
-                host.name
-            )
+            if host.release == OLD_RELEASE:
+                self.old_release_hosts.add(host.name)
+            else:
+                self.old_release_hosts.discard(host.name)
             host.process = self.loop.start_process(host.name)
             _ = self.loop.spawn(host.process, self._serve(host))
         return host.process

@@ -231,11 +231,9 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
         finally:
             loop.dispose()
     result.story, result.reached = nemesis.fault_log, nemesis.reached
-    result.requests, result.simulated_s, result.steps = (
-        len(recorder.exchanges),
-        round(loop.time(), 3),
-        loop.steps,
-    )
+    result.requests = len(recorder.exchanges)
+    result.simulated_s = round(loop.time(), 3)
+    result.steps = loop.steps
     result.digest = _digest(result, recorder.exchanges)
     result.timeline = timeline.lines() if tracing else []
     engines = cluster.engines

@@ -194,11 +194,9 @@ class PlannedWorkload(Workload):
 
     def _spec(self, number: int) -> dict[str, Any]:
         spec = super()._spec(number)
-        return (
-            spec
-            if self.attendees is None
-            else conference_spec(self.random, spec, online=self.buyers is not None)
-        )
+        if self.attendees is None:
+            return spec
+        return conference_spec(self.random, spec, online=self.buyers is not None)
 
     def _person(self, event: str) -> dict[str, Any]:
         body = super()._person(event)

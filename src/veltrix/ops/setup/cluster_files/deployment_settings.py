@@ -50,6 +50,6 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
 
         Apache's archive has every version but is slow, so the server for current releases comes first.
         """
-        return (
-            [_KAFKA_CURRENT_URL, self.kafka_url] if self.kafka_url == _KAFKA_ARCHIVE_URL else [self.kafka_url]
-        )
+        if self.kafka_url == _KAFKA_ARCHIVE_URL:
+            return [_KAFKA_CURRENT_URL, self.kafka_url]
+        return [self.kafka_url]

@@ -124,8 +124,11 @@ def _passkey_dialog(
 
 
 def _session_row(session: Session) -> SessionRow:
-    browser, system = (
-        next((name for marker, name in markers if marker in session.agent), "")
-        for markers in (_BROWSERS, _SYSTEMS)
-    )
+    browser = _first_name_in(session.agent, _BROWSERS)
+    system = _first_name_in(session.agent, _SYSTEMS)
     return SessionRow(session.token, session.seen_ms, browser, system)
+
+
+def _first_name_in(user_agent: str, markers: tuple[tuple[str, str], ...]) -> str:
+    """Return the name of the first (marker, name) pair whose marker is in the user agent, or ""."""
+    return next((name for marker, name in markers if marker in user_agent), "")

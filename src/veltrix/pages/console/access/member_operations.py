@@ -262,7 +262,8 @@ class MemberHandlers:
 
     async def _create_link(self, request: HttpRequest, member: Member) -> SignInLink:
         """Create the member's sign-in link unless it exists, and save the member id for `_replay_link`."""
-        request.result, token = member.id, _link_token(request)
+        request.result = member.id
+        token = _link_token(request)
         if await self._sign_ins.find_valid_link(token) is None:
             sponsors = await self._link_sponsors(request.organizer_key)
             await self._sign_ins.create_sponsored_link(member, sponsors, token)

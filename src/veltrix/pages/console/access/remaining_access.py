@@ -102,9 +102,8 @@ async def remaining_access(
     team = (await api.read(MemberPage, "/v1/members")).items
     suspected_creators: set[str | UnsetType] = {member.id}
     if member.role is Role.OWNER:  # An unknown or former creator could be this owner or an invitee.
-        suspected_creators |= {access.created_by for access in candidates} | {
-            other.created_by for other in team
-        }
+        suspected_creators |= {access.created_by for access in candidates}
+        suspected_creators |= {other.created_by for other in team}
         suspected_creators -= {other.id for other in team if other.id != member.id}
     # Each invitee could be the member's second account.
     invitees = _invitees(

@@ -169,10 +169,8 @@ class OverviewPages(PageGroup):
             return visitor.page(
                 "draft.html", problem, event=event, checklist=await checklist_of(visitor, event)
             )
-        (seats, occupancy), totals = (
-            await _seats(visitor, event),
-            await self._in_time(summary_of(visitor, event.id), _SUMMARY_TIMEOUT_S),
-        )
+        seats, occupancy = await _seats(visitor, event)
+        totals = await self._in_time(summary_of(visitor, event.id), _SUMMARY_TIMEOUT_S)
         domain_event = (await self._event_cache.latest(event.id)).event
         sales_curve = curve_of(event, totals.hours if totals else [])
         comparable = await comparable_events(visitor, event)
@@ -279,7 +277,8 @@ async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: Even
 
 async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_ms: int) -> HttpResponse:
     """Ask to confirm a cancellation, showing the refunds and any amount that is not sent automatically."""
-    path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_occurrence(event) else "cancel_event"
+    path = f"/v1/events/{event.id}"
+    question = _CANCEL_DATE if _is_occurrence(event) else "cancel_event"
     people = await count_recipients(visitor, event)
     payment_totals = (await visitor.api.read(EventSummary, f"{path}/summary")).payments
     invited = (await visitor.api.read(InvitationPage, f"{path}/invitations", limit=1)).counts
@@ -293,11 +292,10 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     if payment_totals is None or not payment_totals.payers:
         return ask_confirmation(visitor, event, fields, question, people, note=note)
     unsent = await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")  # owed, but cannot be sent
-    money, unsent_amount = (
-        visitor.fmt.money(minor, payment_totals.currency)
-        for minor in (payment_totals.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
-    )
-    payers, choice = payment_totals.payers - unsent.registrations, "return_money"
+    money = visitor.fmt.money(payment_totals.returnable_minor - unsent.unsent_minor, payment_totals.currency)
+    unsent_amount = visitor.fmt.money(unsent.unsent_minor, payment_totals.currency)
+    payers = payment_totals.payers - unsent.registrations
+    choice = "return_money"
     options = await _refund_options(visitor, event, impact, payment_totals, money)
     if _is_full_refund_promised(event, now_ms):
         if not options:
