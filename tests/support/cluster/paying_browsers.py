@@ -25,13 +25,13 @@ class Waits:
 
 
 @asynccontextmanager
-async def paying_browsers(url, shop, api_key, provider, report_waits):
-    """A buyer arrives every five seconds. Each must get a stored ticket, without an error page."""
+async def paying_browsers(url, shop, api_key, provider, report_waits, rate_per_s=0.2):
+    """Each buyer must get a stored ticket, without an error page."""
     event = await shop.open_event(100_000, payment={"online": {}})
     load = LoadOptions(
         url=f"{url}/e/{event}",
         api_key=api_key,
-        rate_per_s=0.2,
+        rate_per_s=rate_per_s,
         duration_s=7200,
         gaps=Gaps.UNIFORM,
         mix=SINGLES_ONLY,

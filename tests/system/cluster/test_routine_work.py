@@ -37,6 +37,8 @@ COMMANDS = {
 WORKS = os.environ.get("WORKS", "").split() or list(COMMANDS)
 REPEAT = int(os.environ.get("REPEAT", "1"))
 JOURNALS = ROOT / "var/bench-hosts"
+BROWSERS_PER_S = 1
+LIMIT_S = 5
 SETTLING_S = 30
 """After a start, registration goes on reading the log for about 20 s."""
 IDLE_S = 30
@@ -62,23 +64,30 @@ async def measure_idle_hosts(machines):
 
 
 async def measure(sale, work):
-    """Return the longest wait and the CPU pressure."""
+    """Return the longest wait in seconds."""
     site, pressure, began_s, reports = sale.site, CpuPressure(), time.monotonic(), []
     if work == "update":
         change_package(site)
-    async with paying_browsers(PUBLIC_URL, sale.shop, sale.api_key, site.provider, reports.append):
+    async with paying_browsers(
+        PUBLIC_URL, sale.shop, sale.api_key, site.provider, reports.append, BROWSERS_PER_S
+    ):
         await site.shell(f"nice {COMMANDS[work]}")  # an operator's computer takes no CPU from the hosts
     (waits,), share = reports, pressure.share()
     percent = "unknown" if share is None else f"{share:.0%}"
     print(f"{work}: {time.monotonic() - began_s:.0f} s, CPU pressure {percent}, {waits}", flush=True)
-    return waits.longest_first_s[0], percent
+    return waits.longest_first_s[0]
 
 
-def print_table(runs_by_work, idle_cores):
-    print("| work | longest wait | each run | CPU pressure |\n|---|---|---|---|")
-    for work, runs in runs_by_work.items():
-        waits_s, pressures = zip(*runs, strict=True)
-        print(f"| {work} | {max(waits_s)} s | {', '.join(map(str, waits_s))} | {', '.join(pressures)} |")
+def print_table(waits_s_by_work, idle_cores):
+    """Print rows for the table in docs/operators/recovery.md."""
+    print("| work | early failover | browsers/s | API/s | runs | longest wait | limit | verdict |")
+    print("|---" * 8 + "|")
+    for work, waits_s in waits_s_by_work.items():
+        longest_s = max(waits_s)
+        verdict = "PASS" if longest_s <= LIMIT_S else "SLOW"
+        print(
+            f"| {work} | on | {BROWSERS_PER_S} | 0 | {len(waits_s)} | {longest_s} | {LIMIT_S} | {verdict} |"
+        )
     print(f"Three idle hosts use {idle_cores:.2f} cores, with Prometheus and Alertmanager on each.")
 
 
@@ -100,14 +109,14 @@ async def test_everybody_gets_a_ticket_during_routine_work(engine_tools, monkeyp
         ):
             mirror.publish_grafana(version=1)
             await site.follow("Deploy")
-            sale, runs_by_work = await open_sale(site), defaultdict(list)
+            sale, waits_s_by_work = await open_sale(site), defaultdict(list)
             await sale.buy()
             idle_cores = await measure_idle_hosts(site.machines)
             try:
                 for work in WORKS * REPEAT:
-                    run = await measure(sale, work)
-                    runs_by_work[work].append(run)
+                    longest_s = await measure(sale, work)
+                    waits_s_by_work[work].append(longest_s)
             finally:
-                print_table(runs_by_work, idle_cores)
+                print_table(waits_s_by_work, idle_cores)
                 keep_journals(site.machines, JOURNALS)
             await sale.assert_works()
