@@ -24,6 +24,7 @@ from veltrix.features.journal.balance import BalanceCheck
 from veltrix.features.journal.conversion import FactConverter
 from veltrix.features.journal.journal import Journal
 from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.memberships.store import MembershipStore
 from veltrix.features.messaging.combined_mails import CombinedMails
 from veltrix.features.messaging.deliverability import DeliverabilityChecker
 from veltrix.features.messaging.direct_mails import DirectMailer
@@ -156,6 +157,7 @@ class Stores:
         self.answer_files = AnswerFileStore(ports, signer)
         self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
         self.invitations = InvitationStore(ports.documents, signer, ports.entropy)
+        self.memberships = MembershipStore(ports.documents, signer, ports.entropy, ports.clock)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self.unmatched_payments = UnmatchedPaymentStore(
             ports.documents, ports.queries, ports.vault, signer, ports.entropy
