@@ -12,6 +12,7 @@ from tests.support.deploy.nginx import nginx
 from tests.support.draws import open_draw
 from tests.support.engines import free_port, running
 from tests.support.platform import EVENT, fast_settings, running_platform, until
+from tests.support.series.date_changes import create_rebookable_series
 from tests.support.serving import served_app
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import registrations
@@ -61,6 +62,52 @@ async def test_cache_ignores_cookies_tracking_parameters_and_language_weights(tm
         ]
         assert {response.status_code for response in await asyncio.gather(*visits)} == {200}
         assert len(backend_requests) == len(paths), backend_requests
+
+
+async def test_each_buyer_keeps_their_own_source_on_shared_pages(tmp_path, monkeypatch):
+    """The first visitor fills the cache. Without JavaScript, only `ref` reaches the order."""
+    visits = [
+        ("Ada", True, "/e/acme?utm_source=Spring+News&utm_medium=mail", "spring-news"),
+        ("Bob", True, "/e/acme", None),
+        ("Cy", True, "/e/{event}?utm_source=forum", "forum"),
+        ("Di", False, "/e/acme?ref=poster&utm_source=forum", "poster"),
+        ("Eve", False, "/e/{event}?utm_source=forum", None),
+        ("Flo", True, "/e/{event}?step=details&js=1&utm_source=radio", "radio"),
+    ]
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, backend_requests):
+        event = await platform.open_event(title="Gala", pools=[{"key": "main", "capacity": 900}])
+        for name, scripts, path, _ in visits:
+            with browser(tmp_path) as tab:
+                await tab.emulate(width=390, dark=False, language="en")
+                await tab.allow_scripts(scripts)
+                await tab.open(f"{client.base_url}{path.format(event=event)}")
+                if path.startswith("/e/acme"):
+                    await tab.follow("Gala")
+                if "step=details" not in path:
+                    await tab.run("document.querySelector('.stepper input').value = 1")
+                    await tab.follow("Continue")
+                assert await tab.run("document.cookie") == ""
+                await tab.fill({"Name": name, "E-mail": f"{name.lower()}@example.org"})
+                await tab.follow("Buy now")
+                assert tab.errors == []
+        orders = await registrations(platform, event)
+        assert [order.get("referral") for order in orders] == [referral for *_, referral in visits]
+        assert "GET /e/acme?" not in backend_requests  # Bob got the page that Ada had requested
+
+
+async def test_utm_source_reaches_a_booking_of_several_dates(tmp_path, monkeypatch):
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, _):
+        series, events = await create_rebookable_series(platform)
+        with browser(tmp_path) as tab:
+            await tab.emulate(width=390, dark=False, language="en")
+            await tab.open(f"{client.base_url}/e/acme/{series}?utm_source=forum")
+            await tab.leave("""document.querySelector("a[href*='/dates']").click()""")
+            await tab.leave("""document.querySelector("a[href*='all=1']").click()""")
+            await tab.follow("Continue")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await tab.leave("document.getElementById('order').click()")
+        for event in events:
+            assert [order["referral"] for order in await registrations(platform, event)] == ["forum"]
 
 
 async def test_the_files_of_a_draw_are_fetched_once(tmp_path, monkeypatch):

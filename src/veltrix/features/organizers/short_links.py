@@ -22,6 +22,7 @@ from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import WEBSITE, Operation, html_page
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
+from veltrix.foundation.web.referral_links import redirected_referral, referral_query
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
@@ -69,6 +70,8 @@ class ShortLinkOperations:
         event = (await self._event_cache.find(target.event)).event
         # For a series, use the slug URL, whose page decides whether to show one date or all dates.
         path = f"/e/{event.organizer}/{event.spec.slug}" if event.spec.series else f"/e/{event.id}"
+        if referral := redirected_referral(request.scope):
+            return HttpResponse(302, b"", [(b"location", (path + referral_query(referral, "?")).encode())])
         headers = [(b"location", path.encode()), (b"cache-control", b"public, max-age=60")]
         return HttpResponse(302, b"", headers, private=False)
 

@@ -25,6 +25,7 @@ class ColumnGroup(Enum):
     MONEY = auto()
     DRAW = auto()
     PLACES = auto()
+    REFERRAL = auto()
 
 
 class ExportColumn(NamedTuple):
@@ -112,6 +113,7 @@ COLUMNS: Final[dict[ColumnGroup, tuple[ExportColumn, ...]]] = {
         ExportColumn("addon_to"),
         ExportColumn("price_minor", cell=lambda row: str(row.amount_minor)),
     ),
+    ColumnGroup.REFERRAL: (ExportColumn("referral", cell=lambda row: row.referral or None),),
 }
 _IMPORTED_COLUMNS: Final = {"name", "email", "locale", "category", "categories"}
 EXPORT_ONLY_COLUMNS: Final = frozenset(

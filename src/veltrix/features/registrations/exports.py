@@ -278,6 +278,7 @@ def _columns(spec: EventSpec, by: str, metadata_keys: list[str]) -> list[ExportC
     if by_ticket and spec.slot_rows:
         places.append("slot_starts_at")
     columns += [_place_column(column) for column in COLUMNS[ColumnGroup.PLACES] if column.name in places]
+    columns += COLUMNS[ColumnGroup.REFERRAL]
     return columns
 
 

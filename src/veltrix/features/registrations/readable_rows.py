@@ -231,6 +231,7 @@ _TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
     "note": lambda row: row.registration.note or None,
     "tags": lambda row: ", ".join(row.registration.tags or []),
     "registered": lambda row: row.registration.decided_at,
+    "referral": lambda row: row.registration.referral or None,
 }
 
 

@@ -64,6 +64,7 @@ class ExportedTicket(msgspec.Struct):
     slot: str | UnsetType = UNSET
     slot_starts_at: str | UnsetType = UNSET
     seat: str | UnsetType = msgspec.field(default=UNSET, name="spot")
+    referral: str | UnsetType = UNSET
 
     @property
     def kind(self) -> str:
@@ -164,6 +165,7 @@ class RegistrationRows:
                     ticket.slot,
                     format_timestamp(slot.planned_start_ms) if slot else UNSET,
                     ticket_out.seat,
+                    registration.referral,
                 )
             )
         return rows

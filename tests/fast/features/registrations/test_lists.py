@@ -195,8 +195,8 @@ async def test_csv_by_registration_omits_per_ticket_questions():
         path = f"/v1/events/{await platform.open_event(form={'questions': questions})}/export?format=csv&by="
         columns = [(await platform.organizer.get(path + by)).text.strip() for by in ("registration", "seat")]
         assert [column.partition(",answers.")[2] for column in columns] == [
-            "how,note,tags,total_minor,paid_minor,due_minor,currency,reference",
-            "diet,answers.how,note,tags",
+            "how,note,tags,total_minor,paid_minor,due_minor,currency,reference,referral",
+            "diet,answers.how,note,tags,referral",
         ]
 
 

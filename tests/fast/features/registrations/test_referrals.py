@@ -1,11 +1,14 @@
 """Tests an order's referral and date of sale in the API: how they are stored, kept and shown."""
 
+import csv
+import json
 from random import Random
 
 import pytest
 from msgspec import UNSET
 
 from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.released.contents import content_of
 from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import create_rebookable_series, fetch_registration
 from tests.support.series.passes import post_as_holder
@@ -94,3 +97,22 @@ async def test_transfers_and_changes_of_date_keep_the_referral_and_the_date_of_s
         kept = (UNSET, UNSET) if rules == PINNED_RULES else ("poster", bought.decided_ms)
         assert [(order.referral, order.first_sold_ms) for order in orders] == [kept, kept]
         assert all(order.sold_ms == (order.first_sold_ms or order.decided_ms) for order in orders)
+
+
+@pytest.mark.parametrize("by", ["registration", "seat"])
+async def test_every_export_has_the_referral(by):
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        accepted(await platform.register(event, order_body(referral="=poster")))
+        accepted(await platform.register(event, order_body("Bo")))
+
+        async def export(file_format):
+            return await platform.organizer.get(f"/v1/events/{event}/export?by={by}&format={file_format}")
+
+        lines = (await export("ndjson")).text.splitlines()
+        assert [json.loads(line).get("referral") for line in lines] == ["poster", None]
+        rows = csv.DictReader((await export("csv")).text.splitlines())
+        assert [row["referral"] for row in rows] == ["poster", ""]
+        for file_format, heading in (("xlsx", "referral"), ("readable", "Source")):
+            rows = content_of((await export(file_format)).content)["Sheet1"]
+            assert [row[heading] for row in rows if row.get(heading) not in (None, "", heading)] == ["poster"]

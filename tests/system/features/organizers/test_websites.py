@@ -44,9 +44,10 @@ async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
             await platform.organizer.put("/v1/website", json={"sites": [listed_site]})
             with browser(tmp_path) as tab:
                 await tab.emulate(width=390, dark=False)
-                await tab.open(listed_site)
+                await tab.open(f"{listed_site}/?utm_source=forum")
                 height = await tab.run(WAIT_FOR_FRAME_HEIGHT)
                 assert height > 400
+                assert "ref=forum" in await tab.run("document.querySelector('iframe').src")
                 assert await tab.run("document.documentElement.scrollWidth <= innerWidth")
                 assert tab.errors == []
                 await tab.open(unlisted_site)

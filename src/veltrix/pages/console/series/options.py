@@ -32,6 +32,7 @@ from veltrix.pages.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.pages.console.common.source_links import source_link
 from veltrix.pages.console.common.whole_series import WholeSeries
 from veltrix.ports.access import Scope
 
@@ -108,6 +109,7 @@ class SeriesOptionPages(PageGroup):
             problem,
             back=whole_series.path,
             url=url,
+            source_link=source_link(visitor, url),
             model=whole_series.model,
             code=Markup(qr_code(url).svg()),  # noqa: S704 - contains no user input
             fields=fields,

@@ -20,6 +20,7 @@ from veltrix.pages.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.pages.console.common.source_links import source_link
 from veltrix.pages.console.common.uploads import read_upload, upload_image
 from veltrix.pages.console.organization.seller import save_branding
 from veltrix.pages.site.common.cover_images import cover_svg
@@ -99,11 +100,13 @@ async def _share_dialog(
     short_link = await visitor.api.read(ShortAddressOut, f"/v1/events/{event.id}/short-address")
     base_url = visitor.console.settings.current.base_url
     preview = await visitor.api.read(PreviewOut, f"/v1/events/{event.id}/preview")
+    url = short_link.url or public_url(event, visitor.organizer_slug)
     return visitor.page(
         "share.html" if link_fields is None else "short_link.html",
         problem,
         event=event,
-        url=short_link.url or public_url(event, visitor.organizer_slug),
+        url=url,
+        source_link=source_link(visitor, url),
         embed_code=f'<script src="{base_url}/embed.js" data-event="{event.id}" async></script>',
         preview_url=preview.url,
         short_prefix=f"{base_url.partition('://')[2]}/s/",

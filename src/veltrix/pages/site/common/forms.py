@@ -40,6 +40,7 @@ from veltrix.formats.formatting.phone_numbers import parse_phone_number
 from veltrix.foundation.schemas.registration_requests import BUYER_FIELDS, RegisterBody
 from veltrix.foundation.web.form_errors import form_error
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
+from veltrix.foundation.web.referral_links import REFERRAL_FIELD
 from veltrix.foundation.web.requests import parse_msgspec_error
 from veltrix.pages.site.common.slot_fields import addon_slots, slot_request
 from veltrix.pages.site.common.ticket_types import TicketTypeView
@@ -266,6 +267,8 @@ def register_body_from_form(
     }
     if values.get("invitation"):
         body["invitation"] = values["invitation"]
+    if REFERRAL_FIELD in values:
+        body["referral"] = values[REFERRAL_FIELD]
     if values.get("payment"):
         body["payment"] = values["payment"]
     if values.get("invoice"):

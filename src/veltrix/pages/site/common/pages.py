@@ -50,6 +50,7 @@ from veltrix.foundation.web.headers import is_strong_key, locale_for, parse_acce
 from veltrix.foundation.web.multipart import is_multipart, read_multipart
 from veltrix.foundation.web.operations import Operation, html_page
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import referral_query
 from veltrix.foundation.web.requests import (
     Headers,
     HttpRequest,
@@ -76,6 +77,7 @@ _KIT_SCRIPT: Final = ScriptPart("body", ("kit.js",))
 _BUNDLES: Final[dict[str, Bundle]] = {
     "checkout.js": (
         _KIT_SCRIPT,
+        ScriptPart("body", ("referral.js",)),
         "checkout_base.js",
         "reservation.js",
         ScriptPart("form.tickets", ("ticket_card.js",)),
@@ -84,6 +86,7 @@ _BUNDLES: Final[dict[str, Bundle]] = {
     "registration.js": (_KIT_SCRIPT, "registration.js"),
     "draw.js": ("draw_protocol.js", "draw_check.js"),
     "address.js": ("address.js",),
+    "referral.js": ("referral.js",),
     "slots.js": ("slots.js",),
     "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),
 }
@@ -138,6 +141,7 @@ class Pages:
         self._environment.filters["marked"] = render_inline_code
         self._environment.filters["as_typed"] = plain_to_html
         self._environment.filters["file_name"] = file_name
+        self._environment.filters["as_query"] = referral_query
         self._environment.globals["file_max_bytes"] = limits.ANSWER_FILE_MAX_BYTES
         self._environment.globals["countries"] = country_options
         self._environment.globals["language_names"] = language_names

@@ -14,6 +14,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.money.pricing import (
     AppliedCode,
 )
+from veltrix.domain.orders.referrals import clean_referral
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.passes import NO_DATES_LEFT
 from veltrix.features.payments.online.accounts import NOT_SET_UP
@@ -23,6 +24,7 @@ from veltrix.formats.texts import texts
 from veltrix.foundation.web.headers import is_strong_key
 from veltrix.foundation.web.problem_codes import problem_text
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import REFERRAL_FIELD, url_referral
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.pages.site.common.event_view import (
     EventPageView,
@@ -106,6 +108,7 @@ def render_checkout(
         is_posted=request.method == "POST",
         applied=checkout.applied,
         values=values,
+        referral=_referral(request, values),
         errors=checkout.price_errors | errors,
         notice=texts(fmt.language, "pages")[notice] if notice else feedback.obstacle,
         shows_slot_faults=notice == SLOTS_NOTICE,
@@ -179,6 +182,13 @@ def changed_terms(pages: Pages, request: HttpRequest, values: dict[str, str], ev
     return describe_changes(
         shown_fingerprint, current_fingerprint, translated_spec, chosen, pages.formatter(request)
     )
+
+
+def _referral(request: HttpRequest, values: dict[str, str]) -> str:
+    """The visitor's referral: from the submitted form, or else from the link."""
+    if REFERRAL_FIELD in values:
+        return clean_referral(values[REFERRAL_FIELD])
+    return url_referral(request.scope)
 
 
 def _shown_earlier_order_ms(values: dict[str, str]) -> int | None:

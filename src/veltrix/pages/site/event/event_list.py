@@ -42,6 +42,7 @@ from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import url_referral
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.pages.site.common.cover_images import cover_svg, event_cover
 from veltrix.pages.site.common.event_summary import event_venue
@@ -149,6 +150,7 @@ class PublicEventListPages:
                 await self._websites.find(organizer),
                 request.page.branding,
             ),
+            query=url_referral(request.scope),
         )
 
     async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
@@ -170,6 +172,7 @@ class PublicEventListPages:
             request,
             "event_list.html",
             organizer=organizer,
+            referral=url_referral(request.scope),
             rows=sorted(rows, key=lambda row: row.starts),
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",

@@ -40,6 +40,12 @@ from veltrix.foundation.web.multipart import is_multipart
 from veltrix.foundation.web.operations import Operation, html_page
 from veltrix.foundation.web.problem_codes import STATUS
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import (
+    REFERRAL_FIELD,
+    redirected_referral,
+    referral_query,
+    url_referral,
+)
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, json_response
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.kit.seat_maps import SeatMap
@@ -162,7 +168,8 @@ class EventPages:
             and "slug" in request.params
             and await self._lists.series.replaces_event_page(event, has_choices=bool(values))
         ):
-            return self._pages.redirect(request, context.series_path)
+            referral = redirected_referral(request.scope)
+            return self._pages.redirect(request, context.series_path, referral_query(referral))
         if is_shared:
             return await self._shared_page(request, context, values, step)
         apply_quantities(values, event.spec)
@@ -282,6 +289,8 @@ class EventPages:
         if context.reservation is not None and has_code(context.reservation) and not values.get("code"):
             feedback = Feedback(409, "reserved_code")
             return self._render(request, context, values, NO_CODE, feedback, step=_TICKETS)
+        if context.reservation is not None and context.reservation.referral:  # it is the same purchase
+            values.setdefault(REFERRAL_FIELD, context.reservation.referral)
         fmt = self._pages.formatter(request)
         shown_minor = _shown_total_minor(context.view, values, code.applied, fmt)
         notice = _notice_to_confirm(context, values, code, shown_minor, fmt)
@@ -372,7 +381,7 @@ class EventPages:
             render,
             fresh_s=limits.CHECKOUT_VIEW_FRESH_S if shows_counts else limits.EVENT_PAGE_FRESH_S,
             sources=sources,
-            query=repr((sorted(selection.items()), forces_light_theme(request))),
+            query=repr((sorted(selection.items()), forces_light_theme(request), url_referral(request.scope))),
         )
 
     def _render(

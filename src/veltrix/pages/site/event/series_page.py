@@ -40,6 +40,7 @@ from veltrix.foundation.records.cache import FallbackCache
 from veltrix.foundation.schemas.recurrence import is_finite
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import url_referral
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.cover_images import cover_svg
@@ -126,7 +127,7 @@ class SeriesPages:
             render,
             fresh_s=limits.SERIES_PAGE_FRESH_S,
             sources=(series, request.page.branding, request.page.embedding_sites),
-            query=f"{requested_month(request)} {forces_light_theme(request)}",
+            query=f"{requested_month(request)} {forces_light_theme(request)} {url_referral(request.scope)}",
         )
 
     async def _render(
@@ -158,6 +159,7 @@ class SeriesPages:
         response = self._pages.page(
             request,
             "series.html",
+            referral=url_referral(request.scope),
             event=with_series_title(page_view, series, featured, language),
             titles_differ=titles_differ(featured, language),
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],

@@ -364,7 +364,9 @@ def booking_body(
         )
     first = bodies[0]
     same_seats = "same_spots" in values or UNSET
-    return BookingBody(first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_seats)
+    return BookingBody(
+        first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_seats, first.referral
+    )
 
 
 def _date_order(event: Event) -> tuple[int, str]:

@@ -41,6 +41,7 @@ from veltrix.foundation.web.headers import is_strong_key
 from veltrix.foundation.web.multipart import is_multipart
 from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import redirected_referral, referral_query
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.event_view import EventPageView, cancellation_policy_text
@@ -124,7 +125,8 @@ class BookingPages:
         series = await self._series_pages.id_in_path(request)
         if not await self._series_pages.bookable_occurrences(organizer, series):
             # The series page explains why nothing can be booked.
-            return self._pages.redirect(request, quote(_series_path(request)))
+            referral = redirected_referral(request.scope)
+            return self._pages.redirect(request, quote(_series_path(request)), referral_query(referral))
         has_tickets = any(name in ("ticket", "step") or name.startswith(QUANTITY_PREFIX) for name in query)
         return await self._render(request, query if has_tickets else query | {_CHANGE_FIELD: "1"}, Feedback())
 

@@ -14,6 +14,7 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import start_online_payment
 from tests.support.platform import order_body, running_platform
@@ -192,6 +193,21 @@ async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
                 link = (await platform.register(event, order_body(name))).json()["link"]
                 for _ in range(3):
                     assert f"For {name}" in (await platform.public.get(f"/r/{link}")).text
+
+
+@pytest.mark.usefixtures("unexpiring_caches")
+async def test_orders_from_different_sources_share_a_skeleton():
+    view = RegistrationViewBuilder.view
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
+        views_built = []
+        wall_clock.freeze()
+        with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as view_spy:
+            for name, referral in (("Ada", None), ("Bob", None), ("Eve", "poster")):
+                link = (await platform.register(event, order_body(name, referral=referral))).json()["link"]
+                assert name in (await platform.public.get(f"/r/{link}")).text
+                views_built.append(view_spy.call_count)
+        assert views_built[1] == views_built[2]
 
 
 @pytest.mark.usefixtures("unexpiring_caches")

@@ -9,6 +9,10 @@
   const home = new URL(".", script.src);
   const address = new URL(`embed/${encodeURIComponent(event)}${show === "seats" ? "/seats" : ""}`, home);
   if (language) address.searchParams.set("lang", language);
+  // The visitor's source is in the link to the page around the frame.
+  const parameters = new URLSearchParams(location.search);
+  const source = parameters.get("ref") || parameters.get("utm_source");
+  if (source) address.searchParams.set("ref", source.slice(0, 200));
   // A dark form would stick out of a page that is always light.
   if (getComputedStyle(document.documentElement).colorScheme.includes("dark")) {
     address.searchParams.set("theme", "auto");
