@@ -9,6 +9,12 @@ INTENDED = [
     ExpectedChange(
         "Rules 16 decide unless the operator pins 15.", field=r".*\.rules_version", before=15, today=16
     ),
+    ExpectedChange(
+        "The API's description explains more cases.",
+        r"manual basics: GET /openapi-core\.json #1",
+        r".*\.description",
+        today=lambda text: isinstance(text, str),
+    ),
 ]
 """The accepted differences.
 
