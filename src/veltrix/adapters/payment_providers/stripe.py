@@ -32,7 +32,6 @@ from veltrix.adapters.payment_providers.http import (
 from veltrix.adapters.payment_providers.methods import open_with_methods
 from veltrix.domain.languages import best_tag
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
@@ -66,6 +65,7 @@ _LOCALES: Final = (
     "fr-CA pt-BR zh-TW zh-HK"
 )
 _SIGNATURE_TOLERANCE_S: Final = 300
+_TIMESTAMP: Final = re.compile(rb"[0-9]{1,18}")
 _EXPAND_BALANCE_TRANSACTION: Final = "payment_intent.latest_charge.balance_transaction"
 _REFUND_STATES: Final = {
     "succeeded": RefundState.DONE,
@@ -745,10 +745,9 @@ def _is_signed(secret: str, header: bytes, body: bytes, now_s: int) -> bool:
     """Return whether the header has a recent timestamp and a signature that matches the secret."""
     parts = [part.partition(b"=") for part in header.split(b",")]
     times = [value for name, _, value in parts if name.strip() == b"t"]
-    if not secret or len(times) != 1:
+    if not secret or len(times) != 1 or not _TIMESTAMP.fullmatch(times[0]):
         return False
-    signed_s = whole_number(times[0].decode("ascii", "replace"))
-    if signed_s is None or abs(now_s - signed_s) > _SIGNATURE_TOLERANCE_S:
+    if abs(now_s - int(times[0])) > _SIGNATURE_TOLERANCE_S:
         return False
     expected = _hmac_hex(secret, times[0], body)
     return any(hmac.compare_digest(value, expected) for name, _, value in parts if name.strip() == b"v1")

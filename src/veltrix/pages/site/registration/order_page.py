@@ -26,13 +26,9 @@ from veltrix.formats.texts import texts
 from veltrix.pages.site.common.cover_images import event_cover
 from veltrix.pages.site.common.draw_view import EntryView
 from veltrix.pages.site.common.payment_view import PaymentView, RefundPreview
-from veltrix.pages.site.common.registration_view import (
-    AddOnView,
-    PermissionView,
-    RegistrationPageView,
-    TicketView,
-)
+from veltrix.pages.site.common.registration_view import PermissionView, RegistrationPageView
 from veltrix.pages.site.common.shared_renderings import field_indexes
+from veltrix.pages.site.common.ticket_view import AddOnView, TicketView
 from veltrix.pages.site.registration.seat_warnings import seat_warnings
 from veltrix.pages.site.tickets.ticket_validity import TicketValidity, scheduled_validity
 

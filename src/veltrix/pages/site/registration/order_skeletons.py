@@ -31,13 +31,9 @@ from veltrix.formats.encoding.encryption import Consent, Person
 from veltrix.formats.formatting.bank_transfers import BankTransferView
 from veltrix.formats.formatting.seat_labels import ticket_seats_label
 from veltrix.pages.site.common.payment_view import with_transfer_code
-from veltrix.pages.site.common.registration_view import (
-    RegistrationPageView,
-    RegistrationViewBuilder,
-    TicketIdentity,
-    TicketView,
-)
+from veltrix.pages.site.common.registration_view import RegistrationPageView, RegistrationViewBuilder
 from veltrix.pages.site.common.shared_renderings import MINUTE_MS, SECOND_MS, Placeholders, cache_key_of
+from veltrix.pages.site.common.ticket_view import TicketIdentity, TicketView
 from veltrix.pages.site.registration.order_page import OrderPage
 from veltrix.pages.site.registration.seat_warnings import seat_warnings
 from veltrix.pages.site.registration.slot_page import TicketSchedule

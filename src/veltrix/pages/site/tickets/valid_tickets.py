@@ -16,11 +16,8 @@ from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.pages import Pages
-from veltrix.pages.site.common.registration_view import (
-    RegistrationPageView,
-    RegistrationViewBuilder,
-    TicketView,
-)
+from veltrix.pages.site.common.registration_view import RegistrationPageView, RegistrationViewBuilder
+from veltrix.pages.site.common.ticket_view import TicketView
 from veltrix.ports.presentation import HolderDetails
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault

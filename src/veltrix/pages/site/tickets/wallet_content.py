@@ -15,7 +15,8 @@ from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.wallets.pass_content import WalletPassContent
 from veltrix.foundation.web.links import Links
-from veltrix.pages.site.common.registration_view import RegistrationPageView, TicketView
+from veltrix.pages.site.common.registration_view import RegistrationPageView
+from veltrix.pages.site.common.ticket_view import TicketView
 from veltrix.ports.branding import Branding
 
 
