@@ -25,7 +25,7 @@ def list_(
     data: DataDirectory = None,
     as_json: Json = False,
 ) -> None:
-    """List events by organizer and start, with their tickets."""
+    """List events by organizer and start, with their places."""
     config = platform_config(file, data)
     refuse_alias(config, organizer)
     from veltrix.cli.common.output import console, print_json, print_table
@@ -41,17 +41,21 @@ def list_(
     from rich.text import Text
 
     table = Table(box=None, pad_edge=False, header_style="bold")
-    for column in ("Organizer", "Event", "Title", "Starts", "Status", "Taken"):
+    for column in ("Organizer", "Event", "Title", "Starts", "Status", "Places"):
         table.add_column(column, overflow="fold")
     for row in rows:
-        taken = f"{row['taken']:,} of {row['capacity']:,}"
+        places = row["places"]["private_slots"] or row["places"]
+        taken = f"{places['taken']:,} of {places['capacity']:,}"
         starts = row["starts_at"][:16].replace("T", " ")  # YYYY-MM-DD HH:MM
         table.add_row(row["organizer"], row["id"], Text(row["title"]), starts, row["status"], taken)
     print_table(table)
 
 
 def _event_json(view: EventView) -> dict[str, Any]:
+    import msgspec
+
     from veltrix.formats.formatting.formats import format_iso_local
+    from veltrix.foundation.schemas.seat_counts import places_out
 
     event = view.event
     return {
@@ -61,6 +65,8 @@ def _event_json(view: EventView) -> dict[str, Any]:
         "title": event.spec.title.best("en"),
         "starts_at": format_iso_local(event.spec.planned_start_ms(), event.spec.time_zone),
         "status": event.status.value,
+        "places": msgspec.to_builtins(places_out(view.places)),
+        # The sums of all pools, including those of add-ons.
         "taken": sum(pool.taken for pool in view.pools),
         "capacity": sum(pool.capacity for pool in view.pools),
     }

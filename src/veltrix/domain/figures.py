@@ -22,7 +22,7 @@ from msgspec.structs import astuple
 
 from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
-from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.slots.timetable import Slot, event_slots
 from veltrix.domain.waitlist_promotion import counted_pools
@@ -59,6 +59,14 @@ class Figures(Struct):
     """What banks have taken back in chargebacks, including open disputes."""
     charged_back_minor: int = 0
     """What orders have lost to chargebacks. The other figures no longer include this money."""
+    reserved_tickets: int = 0
+    reserved_extras: int = 0
+
+    def __add__(self, other: Figures) -> Figures:
+        return total_of([self, other])
+
+    def __mul__(self, times: int) -> Figures:
+        return Figures(*(value * times for value in astuple(self)))
 
     @property
     def disputed_minor(self) -> int:
@@ -77,39 +85,55 @@ def total_of(parts: Iterable[Figures]) -> Figures:
 
 
 def figures_by_type(event: Event, registration: Registration) -> dict[str, Figures]:
-    """Return a registration's figures by the key of the ticket type.
+    """Return a registration's figures by the key of the ticket type."""
+    type_keys = {item.number: item.ticket_type for item in registration.items}
+    by_type = dict[str, Figures]()
+    for number, figures in figures_by_item(event, registration).items():
+        key = type_keys.get(number, NO_TICKET_TYPE)
+        by_type[key] = by_type[key] + figures if key in by_type else figures
+    return by_type
+
+
+def figures_by_item(event: Event, registration: Registration) -> dict[int, Figures]:
+    """Return a registration's figures by the number of the item. Money for no item has the number 0.
 
     Money paid with a provider's test key never counts. An order placed in test mode does, so that its event
     can be tried out: whoever adds up several events skips those with `is_test_mode`.
     """
     if registration.status is RegistrationStatus.DELETED:
         return {}
-    by_type = defaultdict[str, Figures](Figures)
-    for item in _sold_items(event, registration):
-        figures = by_type[item.ticket_type]
-        if not item.admits:
-            figures.extras += 1
-            continue
-        figures.tickets += not item.part_of and not registration.visit
-        figures.people += not event.spec.sells_passes
-        figures.checked_in += item.checked_in_ms is not None
+    by_item = defaultdict[int, Figures](Figures)
+    for item in _valid_items(event, registration):
+        figures = by_item[item.number]
+        is_ticket = item.admits and not item.part_of and not registration.visit
+        if _is_reserved(registration, item):
+            figures.reserved_tickets = int(is_ticket)
+            figures.reserved_extras = int(not item.admits)
+        elif item.admits:
+            figures.tickets = int(is_ticket)
+            figures.people = int(not event.spec.sells_passes)
+            figures.checked_in = int(item.checked_in_ms is not None)
+        else:
+            figures.extras = 1
     if registration.payment is not UNSET or registration.has_price():
         account = account_of(event.spec, registration).without_test_payments()
-        _add_money(by_type, event, registration, account)
-    return dict(by_type)
+        _add_money(by_item, event, registration, account)
+    return dict(by_item)
 
 
-def _sold_items(event: Event, registration: Registration) -> list[Ticket]:
-    """Return the confirmed items. Of a cancelled event, only donations and used tickets stay sold."""
-    if registration.status is not RegistrationStatus.CONFIRMED:
+def _valid_items(event: Event, registration: Registration) -> list[Ticket]:
+    """Return the items that are sold or reserved. Of a cancelled event, donations and used tickets stay."""
+    if registration.status not in SEATED:
         return []
-    items = registration.places() + registration.donations()
-    confirmed = [item for item in items if item.has_place and not _is_reserved(registration, item)]
+    items = [item for item in registration.items if item.has_place]
     if event.status is not EventStatus.CANCELLED:
-        return confirmed
-    used_parties = {item.party for item in confirmed if item.checked_in_ms is not None}
+        return items
+    used_parties = {item.party for item in items if item.checked_in_ms is not None}
     return [
-        item for item in confirmed if item.party in used_parties or (item.donation and item.kept_minor != 0)
+        item
+        for item in items
+        if not _is_reserved(registration, item)
+        and (item.party in used_parties or (item.donation and item.kept_minor != 0))
     ]
 
 
@@ -119,7 +143,7 @@ def _is_reserved(registration: Registration, item: Ticket) -> bool:
 
 
 def _add_money(
-    by_type: defaultdict[str, Figures], event: Event, registration: Registration, account: Account
+    by_item: defaultdict[int, Figures], event: Event, registration: Registration, account: Account
 ) -> None:
     items = {item.number: item for item in registration.items}
     # The charged and the paid amount, by ticket number and pot.
@@ -131,13 +155,13 @@ def _add_money(
         if funds.pot in _CHARGED_POTS:
             paid[funds.ticket_number, funds.pot] += funds.amount_minor
         else:
-            by_type[NO_TICKET_TYPE].to_refund_minor += funds.amount_minor
+            by_item[0].to_refund_minor += funds.amount_minor
     for dispute in account.disputes:
-        by_type[NO_TICKET_TYPE].withdrawn_minor += dispute.withdrawn_minor
-        by_type[NO_TICKET_TYPE].charged_back_minor += dispute.offset_minor
+        by_item[0].withdrawn_minor += dispute.withdrawn_minor
+        by_item[0].charged_back_minor += dispute.offset_minor
     for (number, pot), charged_minor in charged.items():
         item, paid_minor = items[number], paid[number, pot]
-        figures = by_type[item.ticket_type]
+        figures = by_item[number]
         if event.status is EventStatus.CANCELLED:
             # Nothing is due any more, and a ticket's price is the buyer's until the organizer decides.
             if pot is Pot.PRICE and not item.donation:

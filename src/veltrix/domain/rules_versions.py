@@ -240,6 +240,7 @@ class Fix(Enum):
     ONE_NOTICE = 15, "one mail when several tickets of an order are cancelled or moved"
     PASSES_OUTLAST_BREAKS = 15, "sales of passes that resume with new dates"
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
+    CANCELLED_EVENT_MONEY_KEPT = 16, "keeping the money of a cancelled event"
     TRANSFER_KEEPS_SALE_DATE = 16, "transferred tickets that keep their date of sale"
 
     def __init__(self, since: int, summary: str) -> None:

@@ -11,6 +11,7 @@ from typing import Protocol
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Rates
+from veltrix.domain.figures import Figures
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.ports.queries import Filter
 
@@ -107,23 +108,35 @@ class Standing:
     waiting: int = 0
 
 
-AmountsByRates = tuple[tuple[Rates, int], ...]
-
-
 @dataclass(slots=True)
 class Sales(Standing):
     """The sales of a ticket type or day.
 
-    `returned` counts returned tickets, and `amount_minor` is the total price of those with a seat.
-    `sales_minor` is what the books have, including what was kept of the others.
+    `returned` counts each person of a cancelled ticket, and `cancelled` a group ticket once. `amount_minor`
+    is the total price of the tickets with a seat.
     """
 
     returned: int = 0
+    cancelled: int = 0
     amount_minor: int = 0
-    by_rates: AmountsByRates = ()
-    """The parts of `amount_minor` by the VAT rates at which they were charged."""
-    sales_minor: int = 0
-    sales_by_rates: AmountsByRates = ()
+    figures: Figures = field(default_factory=Figures)
+    by_rates: dict[Rates, Sales] = field(default_factory=dict)
+    """The parts of these sales by the VAT rates at which they were charged."""
+
+    @property
+    def charged_minor(self) -> int:
+        """What the books have: the sales, the reservations, and a cancelled event's unrefunded prices."""
+        return self.figures.sales_minor + self.figures.reserved_minor + self.figures.to_refund_minor
+
+    def add(self, part: Sales, rates: Rates) -> None:
+        for total in (self, self.by_rates.setdefault(rates, Sales())):
+            total.places += part.places
+            total.unpaid += part.unpaid
+            total.waiting += part.waiting
+            total.returned += part.returned
+            total.cancelled += part.cancelled
+            total.amount_minor += part.amount_minor
+            total.figures += part.figures
 
 
 @dataclass(slots=True)

@@ -33,7 +33,7 @@ def _contents(sources: Sources, month: str, closed: ClosedMonths, position: dict
     titles = {event.id: event.spec.title for event in sources.events.values()}
     if month in closed.closings:
         position = closed.closings[month].position
-    report = MonthlyReport(month, closed, position, titles, sources.documents)
+    report = MonthlyReport(month, closed, position, titles, sources.events, sources.documents)
     for rows in sources.rows_by_fact:
         report.add_fact(rows)
     orders = [cash.entry.order for cash in report.cash_entries] + [

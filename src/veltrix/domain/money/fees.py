@@ -204,6 +204,21 @@ def retain_undecided(after: Registration) -> None:
     after.items = tuple(tickets)
 
 
+def retain_prices(event: Event, after: Registration, spared: Set[int]) -> None:
+    """Retain what was paid for the tickets of a cancelled event as fees, except for promised refunds."""
+    paid_by_ticket = Counter[int]()
+    for funds in after.account.funds if after.account else ():
+        if funds.pot is Pot.PRICE:
+            paid_by_ticket[funds.ticket_number] += funds.amount_minor
+    fees = {}
+    for ticket in after.items:
+        if paid_by_ticket[ticket.number] and is_charged(after, ticket) and ticket.number not in spared:
+            percent = cancellation_refund_percent(event.spec, after, event.changed_ms, ticket) or 0
+            highest_fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
+            fees[ticket.number] = min(paid_by_ticket[ticket.number], highest_fee_minor)
+    set_fees(after, fees)
+
+
 def reduce_prices(after: Registration, percent: int, spared: Set[int]) -> None:
     """Take a percentage off the price of the confirmed tickets. They stay valid."""
     tickets = list(after.items)

@@ -62,6 +62,7 @@ from veltrix.domain.money.fees import (
     refund_days_from,
     refund_part,
     refund_unused,
+    retain_prices,
     retain_undecided,
     set_fees,
     waive_undecided,
@@ -130,7 +131,13 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rul
     elif decision.unused:
         refund_unused(after, donations)
     elif decision.keep:
-        retain_undecided(after)
+        # Money that was undecided before the event's cancellation is a decision of its own.
+        has_undecided = after.account and after.account.funds_minor(Pot.UNDECIDED)
+        is_cancelled = event.status is EventStatus.CANCELLED
+        if is_cancelled and not has_undecided and rules >= Fix.CANCELLED_EVENT_MONEY_KEPT.since:
+            retain_prices(event, after, donations)
+        else:
+            retain_undecided(after)
     elif decision.percent is UNSET:
         waive_undecided(event, after)
     elif event.status is EventStatus.CANCELLED:

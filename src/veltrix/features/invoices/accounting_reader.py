@@ -125,6 +125,7 @@ class BooksReader:
             closed_months,
             journal_position if closing is None else closing.position,
             titles if closing is None else titles | closing.titles,  # later renames do not show
+            sources.events,
             sources.documents,
         )
         for count, rows in enumerate(sources.rows_by_fact):

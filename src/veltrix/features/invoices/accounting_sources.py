@@ -121,6 +121,8 @@ class SourceLoader:
         Open amounts are read first, so that an event that is settled meanwhile is found by its new rows.
         """
         events = {event for event, _ in await self._journal.totals(MonthFilter(organizer)) if event}
+        # The journal has no open amount for the prices that a cancelled event owes.
+        events.update((await self._orders.events_needing_attention(organizer))[0])
         if earlier_closed_months := [
             name for name, closing in closed.closings.items() if name < month and closing.is_itemized
         ]:

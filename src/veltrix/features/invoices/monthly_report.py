@@ -32,7 +32,7 @@ from veltrix.domain.accounts.journal import (
     Totals,
     totals_of,
 )
-from veltrix.domain.events.event import Event, Text
+from veltrix.domain.events.event import Event, EventStatus, Text
 from veltrix.domain.money.invoicing import rate_sums, tax_in
 from veltrix.domain.orders.registration import INVOICE_DATE_OFFSET, Invoice
 from veltrix.features.bulk.job_operations import OpenInvoice, TaxSum
@@ -40,6 +40,7 @@ from veltrix.features.invoices.accounting_payments import REFUND_KINDS, CashEntr
 from veltrix.features.invoices.content import InvoiceTexts, gift_minor, lacks_address, owed_minor
 from veltrix.features.invoices.uninvoiced_sales import Sale, SalesAccumulator
 from veltrix.features.journal.closed_months import ClosedMonths, Closing
+from veltrix.formats.formatting.formats import local_day
 from veltrix.ports.journal import JournalRow
 
 
@@ -166,6 +167,7 @@ class MonthlyReport:
         closed: ClosedMonths,
         position: Mapping[int, int],
         titles: Mapping[str, Text],
+        events: Mapping[str, Event],
         documents: Sequence[ReportDocument],
     ) -> None:
         self.month = month
@@ -185,6 +187,12 @@ class MonthlyReport:
         """The money that registrations hold, by payment id, registration id and the payer's order id."""
         self._pending_chargebacks = Counter[str]()
         """The charged-back amounts that are not yet deducted from (offset against) an order, by payment."""
+        closing = closed.closings.get(month)
+        self._cancelled_events = (
+            closing.cancelled_events if closing else _cancelled_by(month, events.values())
+        )
+        self._donations = set[tuple[str, int]]()
+        """The registration id and number of each donation to a cancelled event."""
         self._closed_months = closed
         self._journal_position = position
         self._titles = titles
@@ -230,6 +238,8 @@ class MonthlyReport:
         entries = [journal_row.row for journal_row in rows if isinstance(journal_row.row, Entry)]
         day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact_row.row.day)
         for charge in charges:
+            if charge.ticket_type in self._cancelled_events.get(fact_row.event, ()):
+                self._donations.add((fact_row.registration, charge.ticket_number))
             order = self._find_invoiced_order(charge.order)
             if order and self._month_of(fact_row, charge.day) <= self.month:
                 order.charged_minor += charge.amount_minor
@@ -249,7 +259,7 @@ class MonthlyReport:
         )
         for order_id, change in (
             (journal_row.row.order, Totals(due_minor=totals.due_minor)),
-            (payer_order_id, Totals(refund_minor=totals.refund_minor)),
+            (payer_order_id, Totals(refund_minor=totals.refund_minor + self._owed_price_minor(journal_row))),
         ):
             previous = self._open_amounts.get(
                 (journal_row.registration, order_id), OpenAmount(journal_row, order_id, Totals())
@@ -268,6 +278,21 @@ class MonthlyReport:
             # puts the money back.
             if dispute_sign := _sign(entry.from_pot is Pot.DISPUTED, entry.to_pot is Pot.DISPUTED):
                 self._pending_chargebacks[entry.payment] += dispute_sign * entry.amount_minor
+
+    def _owed_price_minor(self, journal_row: JournalRow) -> int:
+        """Return what a row adds to the prices that a cancelled event owes. Donations are not owed.
+
+        The journal has these prices as sold until the organizer decides on a refund, and so has the VAT.
+        """
+        entry = journal_row.row
+        if not isinstance(entry, Entry) or journal_row.event not in self._cancelled_events:
+            return 0
+
+        def is_owed(pot: Pot, number: int) -> bool:
+            return pot is Pot.PRICE and (journal_row.registration, number) not in self._donations
+
+        sign = _sign(is_owed(entry.to_pot, entry.to_ticket), is_owed(entry.from_pot, entry.from_ticket))
+        return sign * entry.amount_minor
 
     def open_amounts(self) -> list[OpenAmount]:
         """Return the amounts that are due, owed or disputed at the end of the month."""
@@ -433,6 +458,9 @@ class MonthlyReport:
             statements,
             is_itemized=True,
             names_paid_invoices=True,
+            cancelled_events={
+                event: keys for event, keys in self._cancelled_events.items() if event in events
+            },
         )
 
 
@@ -440,6 +468,16 @@ def _sign(increases: bool, decreases: bool) -> int:
     if increases == decreases:
         return 0
     return 1 if increases else -1
+
+
+def _cancelled_by(month: str, events: Iterable[Event]) -> dict[str, frozenset[str]]:
+    """Return `Closing.cancelled_events`. A cancelled event's `changed_ms` is the time of its cancellation."""
+    return {
+        event.id: frozenset(kind.key for kind in event.spec.ticket_types if not kind.admits)
+        for event in events
+        if event.status is EventStatus.CANCELLED
+        and f"{local_day(event.changed_ms, event.spec.time_zone):%Y-%m}" <= month
+    }
 
 
 def _invoiced_orders(documents: Sequence[ReportDocument]) -> dict[str, str]:

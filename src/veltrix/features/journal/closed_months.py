@@ -48,6 +48,11 @@ class Closing(msgspec.Struct, frozen=True):
     """
     names_paid_invoices: bool = False
     """Whether a payment lists only the separate invoices that it paid. False up to release 1.1.0."""
+    cancelled_events: dict[str, frozenset[str]] = {}
+    """The listed events that were cancelled by the month's end, each with the keys of its donations.
+
+    Their other prices count as owed. It is empty up to release 1.2.0.
+    """
 
 
 class ClosedMonths:

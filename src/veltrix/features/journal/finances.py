@@ -26,11 +26,14 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.journal import CASH_SIGNS, Entry, EntryKind, Totals
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.figures import total_of
 from veltrix.domain.money.orders import order_of
 from veltrix.features.journal.closed_months import ClosingStore, next_month
 from veltrix.features.journal.journal import Journal
 from veltrix.features.journal.operations import catch_up
 from veltrix.features.journal.provider_rows import ProviderRow, ProviderRows
+from veltrix.features.registrations.order_rows.figures import stored_figures
+from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.foundation.commands.buyers import previous_holders
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
@@ -143,7 +146,10 @@ class _CashTransaction:
 
 
 class FinanceOperations:
-    def __init__(self, ports: Ports, signer: Signer, event_cache: EventCache, journal: Journal) -> None:
+    def __init__(
+        self, ports: Ports, signer: Signer, event_cache: EventCache, journal: Journal, orders: OrderRows
+    ) -> None:
+        self._orders = orders
         self._queries = ports.queries
         self._vault = ports.vault
         self._closings = ClosingStore(ports.documents, signer, ports.entropy)
@@ -170,6 +176,7 @@ class FinanceOperations:
         by_currency = defaultdict[str, dict[str, Totals]](dict)
         for (event, currency), totals in (await self._journal.totals(selection)).items():
             by_currency[currency][event] = totals
+        await self._add_cancelled_events(selection, by_currency)
         currency_totals = {
             currency: await self._total(currency, by_event, request.language)
             for currency, by_event in sorted(by_currency.items())
@@ -178,6 +185,22 @@ class FinanceOperations:
             await self._add_late_rows(selection, currency_totals)
             await self._add_provider_rows(selection, currency_totals)
         return JournalTotalList(list(currency_totals.values()))
+
+    async def _add_cancelled_events(
+        self, selection: MonthFilter, by_currency: defaultdict[str, dict[str, Totals]]
+    ) -> None:
+        """Add the prices that cancelled events owe, which the journal has as sold until they are decided."""
+        event_ids, _ = await self._orders.events_needing_attention(selection.organizer)
+        for event_id in event_ids:
+            if selection.events and event_id not in selection.events:
+                continue
+            event = await self._event(event_id)
+            if event is None or event.status is not EventStatus.CANCELLED:
+                continue
+            figures = stored_figures((await self._orders.of_event(event_id)).totals, with_test_mode=False)
+            if to_refund_minor := total_of(figures.values()).to_refund_minor:
+                by_event = by_currency[event.spec.ticket_types[0].currency]
+                by_event[event_id] = by_event.get(event_id, Totals())._replace(refund_minor=to_refund_minor)
 
     async def _add_late_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
         """Add the amounts that count in a later month because their own month was already closed."""

@@ -300,8 +300,9 @@ class ManualPaymentOperations:
         ORGANIZER,
         "Refunds cancelled tickets in full, the difference to a cheaper ticket, and all tickets of a "
         "cancelled event. With `percent`, refunds a part of the price without cancelling tickets. With "
-        "`keep`, retains the undecided amount as a fee, except for guaranteed refunds. Online payments are "
-        "refunded automatically. For the rest, `due_minor` is negative until you record the refund.",
+        "`keep`, retains the undecided amount as a fee or, if there is none, the prices at a cancelled "
+        "event, except for guaranteed refunds. Online payments are refunded automatically. For the rest, "
+        "`due_minor` is negative until you record the refund.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         awaits_decision=True,

@@ -13,11 +13,19 @@ from veltrix.domain.events.event import Event
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.printing.labels import PAPER_PARAM, parse_paper
 from veltrix.features.printing.typesetting import PDF, pdf_response, render_pdf
-from veltrix.features.registrations.reports import TICKET_TYPE_PARAM, QuestionTotals, Report, ReportOperations
+from veltrix.features.registrations.reports import (
+    TICKET_TYPE_PARAM,
+    DaySales,
+    QuestionTotals,
+    Report,
+    ReportOperations,
+    TicketSales,
+)
 from veltrix.formats.formatting.formats import format_event_span, format_instant
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.schemas.figures import FiguresOut
 from veltrix.foundation.spreadsheets import xlsx_export
 from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
@@ -153,6 +161,12 @@ def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export
         Column("returned", ColumnType.NUMBER, translations["returned"]),
         Column("price", ColumnType.PRICE, translations["amount"]),
     ]
+    labels = texts(language, "console")["figures"]
+    figure_columns = [
+        Column("tickets", ColumnType.NUMBER, labels["tickets"]),
+        Column("people", ColumnType.NUMBER, labels["people"]),
+        Column("sales", ColumnType.PRICE, labels["sales"]),
+    ]
 
     def sheet(title: str, columns: list[Column], rows: list[list[Any]]) -> xlsx_export.Sheet:
         spec = SheetSpec(columns, event.spec.time_zone, title=translations[title], currency=report.currency)
@@ -163,40 +177,30 @@ def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export
         for question in report.questions
         for row in _answer_rows(question, translations)
     ]
-    yield sheet(
-        "answers",
-        [
-            Column("question", title=translations["question"]),
-            Column("name", title=translations["answer"]),
-            *count_columns,
-        ],
-        answers,
-    )
+    answer_columns = [
+        Column("question", title=translations["question"]),
+        Column("name", title=translations["answer"]),
+        *count_columns,
+    ]
+    yield sheet("answers", answer_columns, answers)
     tickets = [
-        [
-            sanitize_multiline(ticket.label),
-            ticket.places,
-            ticket.unpaid,
-            ticket.waiting,
-            ticket.returned,
-            ticket.sales_minor,
-            ticket.sales_tax_minor,
-        ]
-        for ticket in report.products
+        [sanitize_multiline(row.label), *_sales_cells(row), row.sales_tax_minor, *_figure_cells(row.figures)]
+        for row in report.products
     ]
-    yield sheet(
-        "tickets",
-        [
-            Column("name", title=translations["ticket"]),
-            *sales_columns,
-            Column("tax", ColumnType.PRICE, translations["tax"]),
-        ],
-        tickets,
-    )
-    days = [
-        [day.day, day.places, day.unpaid, day.waiting, day.returned, day.sales_minor] for day in report.days
-    ]
-    yield sheet("days", [Column("day", ColumnType.DAY, translations["day"]), *sales_columns], days)
+    name_column = Column("name", title=translations["ticket"])
+    tax_column = Column("tax", ColumnType.PRICE, translations["tax"])
+    yield sheet("tickets", [name_column, *sales_columns, tax_column, *figure_columns], tickets)
+    days = [[day.day, *_sales_cells(day), *_figure_cells(day.figures)] for day in report.days]
+    day_column = Column("day", ColumnType.DAY, translations["day"])
+    yield sheet("days", [day_column, *sales_columns, *figure_columns], days)
+
+
+def _sales_cells(row: TicketSales | DaySales) -> list[int]:
+    return [row.places, row.unpaid, row.waiting, row.returned, row.sales_minor]
+
+
+def _figure_cells(figures: FiguresOut) -> list[int]:
+    return [figures.tickets, figures.people, figures.sales_minor]
 
 
 async def _single_page(rows: list[list[Any]]) -> AsyncIterator[list[list[Any]]]:

@@ -20,7 +20,7 @@ from operator import attrgetter
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
@@ -86,6 +86,11 @@ class _EventIndex:
             return []
         orders = ((entry.registration, entry.mailbox) for entry in self.entries.values())
         return suspicious_groups(self.event.spec, orders)
+
+    def count(self, registration: Registration, answers: ReportAnswers | None, times: int = 1) -> None:
+        """Add a registration to the report, unless it has no `answers` because it left the waitlist."""
+        if self.event is not None and answers is not None:
+            self.report.add(self.event, registration, answers, times)
 
     @property
     def rows(self) -> int:
@@ -225,7 +230,12 @@ class PeopleIndex:
             return
         for entry in _labelled(index.entries.values(), rows_outdated_by(index.event or event, event)):
             entry.labels = int(order_row(event, entry.registration).labels)
+        was_cancelled = index.event is not None and index.event.status is EventStatus.CANCELLED
         index.event = event
+        if event.status is EventStatus.CANCELLED and not was_cancelled:
+            index.report = ReportTotals()
+            for entry in index.entries.values():
+                index.count(entry.registration, entry.report_answers)
 
     def _apply_erasure(self, index: _EventIndex, numbered: NumberedFact) -> None:
         """If the fact is an erasure, clear the personal data of every registration that names the person.
@@ -245,8 +255,8 @@ class PeopleIndex:
             ):
                 # Keep counting the registration's tickets, but without its answers.
                 if entry.report_answers is not None:
-                    index.report.add(registration, entry.report_answers, times=-1)
-                    index.report.add(registration, ())
+                    index.count(registration, entry.report_answers, times=-1)
+                    index.count(registration, ())
                     entry.report_answers = ()
                 entry.answers, entry.metadata, entry.mailbox = (), (), ""
 
@@ -260,8 +270,8 @@ class PeopleIndex:
             previous = index.entries.get(registration.id)
             if previous is not None and previous.registration.version > registration.version:
                 continue  # the index already has a newer state
-            if previous is not None and previous.report_answers is not None:
-                index.report.add(previous.registration, previous.report_answers, times=-1)
+            if previous is not None:
+                index.count(previous.registration, previous.report_answers, times=-1)
             if registration.status is RegistrationStatus.DELETED:
                 index.entries.pop(registration.id, None)
                 continue
@@ -270,7 +280,7 @@ class PeopleIndex:
             )
             if registration.id not in left_waitlist:
                 entry.report_answers = report_answers_of(registration, personal_data)
-                index.report.add(registration, entry.report_answers)
+                index.count(registration, entry.report_answers)
             if personal_data.person is not None:
                 entry.metadata = tuple(_fold_and_intern(personal_data.person.metadata.items()))
                 if registration.has_price():

@@ -15,7 +15,7 @@ A report sums the groups into a `Standing` per answer: how many are seated (`pla
 from __future__ import annotations
 
 import sys
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import lru_cache
@@ -25,11 +25,14 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Pot, Rates
+from veltrix.domain.events.event import Event
 from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.figures import figures_by_item
 from veltrix.domain.money.vat import charged_rates
 from veltrix.domain.orders.registration import (
     SEATED,
     AddOnStatus,
+    PaymentMethod,
     PaymentState,
     Registration,
     RegistrationStatus,
@@ -38,7 +41,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.formats.encoding.encryption import Answer, PersonalData
 from veltrix.formats.encoding.file_answers import shown_answers
 from veltrix.formats.formatting.number_parsing import answer_number
-from veltrix.ports.people_search import AmountsByRates, Answered, Counts, ReportQuery, Sales, Standing
+from veltrix.ports.people_search import Answered, Counts, ReportQuery, Sales, Standing
 
 _QUARTER_HOUR_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
@@ -47,14 +50,10 @@ _ANSWER_LISTED_MAX_CHARS: Final = 300
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
 everybody who answered the question, and as a ticket type all types."""
-_SEATED, _UNPAID, _WAITING, _CANCELLED, _AMOUNT, _SALES = range(6)
-"""The indexes in a sales row: four ticket counts, the price of the seated tickets, and the booked sales.
-
-A ticket's state is the index under which it is counted: `_SEATED`, `_WAITING` or `_CANCELLED`. `_UNPAID`
-counts the seated tickets that are not paid yet.
-"""
+_SEATED, _WAITING, _CANCELLED = range(3)
+"""The states of a ticket, the best first."""
 _EVERYBODY: Final = (_ANY, _ANY)
-_SALES_POTS: Final = (Pot.PRICE, Pot.FEE)
+_NO_SALES: Final = Sales()
 
 AnswerValue = str | int | float
 AnswerPair = tuple[str, AnswerValue]
@@ -87,40 +86,43 @@ class ReportTotals:
     """The counts of one event. To update a registration, subtract its old state and add its new one."""
 
     def __init__(self) -> None:
-        # Maps (quarter hour, ticket type, an add-on's slot row, is admission, VAT rates) to a sales row.
-        self._sales: dict[tuple[int, str, str, bool, Rates], list[int]] = {}
+        # The keys are (quarter hour, ticket type, an add-on's slot row, is admission, VAT rates).
+        self._sales = defaultdict[tuple[int, str, str, bool, Rates], Sales](Sales)
         self._answers: defaultdict[_AnswerGroup, dict[AnswerPair, int]] = defaultdict(dict)
 
-    def add(self, registration: Registration, report_answers: ReportAnswers, times: int = 1) -> None:
-        """Count a registration with its answers; `times=-1` subtracts it."""
+    def add(
+        self, event: Event, registration: Registration, report_answers: ReportAnswers, times: int = 1
+    ) -> None:
+        """Count a registration with its answers; `times=-1` subtracts it.
+
+        The figures depend on whether the event is cancelled, so a cancellation needs new totals.
+        """
         unpaid = (
             registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
         )
         quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
         states_by_ticket: dict[int, list[tuple[str, int]]] = {}
-        amounts = _sales_by_item(registration)
+        figures = figures_by_item(event, registration)
         for item in registration.places(with_ended=True) + registration.donations(with_ended=True):
             state = _ticket_state(registration, item)
-            if state is None and not amounts[item.number]:
+            if state is None and item.number not in figures:
                 continue
-            is_admission = item.admits  # whether it admits a person, unlike an add-on
             slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
-            sales_row = self._sales.setdefault(
-                (quarter, item.ticket_type, slot_row, is_admission, charged_rates(registration, item)),
-                [0] * 6,
-            )
-            sales_row[_SALES] += times * (
-                amounts[item.number] - _test_money_minor(registration, item, *_SALES_POTS)
-            )
-            if state is None:
-                continue
-            sales_row[state] += times
+            sales = self._sales[
+                quarter, item.ticket_type, slot_row, item.admits, charged_rates(registration, item)
+            ]
+            if item.number in figures:
+                sales.figures += figures[item.number] * times
             if state == _SEATED:
-                sales_row[_UNPAID] += times * unpaid
-                sales_row[_AMOUNT] += times * (
-                    item.price_minor - _test_money_minor(registration, item, Pot.PRICE)
-                )
-            if state != _CANCELLED and not item.donation:
+                sales.places += times
+                sales.unpaid += times * unpaid
+                sales.amount_minor += times * (item.price_minor - _test_money_minor(registration, item))
+            elif state == _WAITING:
+                sales.waiting += times
+            elif state == _CANCELLED:
+                sales.returned += times
+                sales.cancelled += times * (not item.part_of)
+            if state is not None and state != _CANCELLED and not item.donation:
                 ticket_number = item.number if item.addon is UNSET else item.addon.ticket
                 states_by_ticket.setdefault(ticket_number, []).append((item.ticket_type, state))
         if not states_by_ticket:
@@ -154,20 +156,18 @@ class ReportTotals:
         sales_by_type = dict[str, Sales]()
         sales_by_day = dict[str, Sales]()
         sales_by_row = dict[str, dict[str, Sales]]()
-        for (quarter, ticket_type, slot_row, is_admission, rates), sales_row in sorted(self._sales.items()):
-            if not any(sales_row):
+        for (quarter, ticket_type, slot_row, is_admission, rates), sales in sorted(self._sales.items()):
+            if sales == _NO_SALES:
                 continue
-            _add_sales(sales_by_type.setdefault(ticket_type, Sales()), sales_row, rates)
-            _add_sales(
-                sales_by_row.setdefault(ticket_type, {}).setdefault(slot_row, Sales()), sales_row, rates
-            )
+            sales_by_type.setdefault(ticket_type, Sales()).add(sales, rates)
+            sales_by_row.setdefault(ticket_type, {}).setdefault(slot_row, Sales()).add(sales, rates)
             if _ANY in ticket_types or ticket_type in ticket_types:
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
+                counted = sales
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
-                counted = (
-                    sales_row if is_admission or query.ticket_type else [0, 0, 0, 0, *sales_row[_AMOUNT:]]
-                )
-                _add_sales(sales_by_day.setdefault(day, Sales()), counted, rates)
+                if not is_admission and not query.ticket_type:
+                    counted = Sales(amount_minor=sales.amount_minor, figures=sales.figures)
+                sales_by_day.setdefault(day, Sales()).add(counted, rates)
         totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
@@ -247,7 +247,7 @@ def _number(answer: AnswerValue) -> float:
 
 def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
     """Return the state of a ticket or add-on; None if it does not count, because it expired, was refused,
-    left the waitlist or was transferred."""
+    left the waitlist, or was transferred, rebooked or replaced."""
     status = registration.status
     if status in SEATED and ticket.active:
         # An add-on can be on a waitlist although its registration has seats.
@@ -256,6 +256,8 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
         return _WAITING if ticket.active else None
     if status not in SEATED and status is not RegistrationStatus.CANCELLED:
         return None
+    if _was_replaced(registration, ticket):
+        return None
     # Neither a transferred ticket nor an add-on that was never granted is a cancelled sale.
     is_excluded = ticket.passed_on is True or (
         ticket.addon is not UNSET and ticket.addon.status is not AddOnStatus.GIVEN
@@ -263,44 +265,31 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
     return None if is_excluded else _CANCELLED
 
 
-def _sales_by_item(registration: Registration) -> Counter[int]:
-    """Return the prices and fees in the order's books by ticket number."""
-    amounts, account = Counter[int](), registration.account
-    if account is UNSET:  # it is free, or was last changed by rules without accounts
-        for item in registration.priced_units(with_ended=True):
-            is_seated = _ticket_state(registration, item) == _SEATED
-            amounts[item.number] = item.price_minor * is_seated + item.fee_minor
-        return amounts
-    for charge in account.charges:
-        if charge.pot in _SALES_POTS:
-            amounts[charge.ticket_number] += charge.amount_minor
-    return amounts
+def _was_replaced(registration: Registration, ticket: Ticket) -> bool:
+    """Whether an order ended without anybody giving this ticket back.
+
+    The order has moved to another date, or its buyer has left the payment page, perhaps to order again.
+    """
+    account, payment = registration.account, registration.payment
+    if not ticket.active:
+        return False
+    if account and account.rebooked:
+        return True
+    if payment is UNSET or payment.method is not PaymentMethod.ONLINE or ticket.arranged:
+        return False
+    was_paid = bool(account.payments if account else payment.paid_minor or payment.returned)
+    return registration.has_price() and not was_paid
 
 
-def _test_money_minor(registration: Registration, ticket: Ticket, *pots: Pot) -> int:
-    """Return what was paid for a ticket and these purposes (`pots`) without real money."""
+def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
+    """Return the part of a ticket's price that was paid without real money."""
     account = registration.account
     if account is UNSET or not account.test_payments:
         return 0
     return sum(
         part.amount_minor
         for part in account.funds
-        if part.payment in account.test_payments and part.ticket_number == ticket.number and part.pot in pots
+        if part.payment in account.test_payments
+        and part.ticket_number == ticket.number
+        and part.pot is Pot.PRICE
     )
-
-
-def _add_sales(total: Sales, row: list[int], rates: Rates) -> None:
-    total.places += row[_SEATED]
-    total.unpaid += row[_UNPAID]
-    total.waiting += row[_WAITING]
-    total.returned += row[_CANCELLED]
-    total.amount_minor += row[_AMOUNT]
-    total.sales_minor += row[_SALES]
-    total.by_rates = _with_amount(total.by_rates, rates, row[_AMOUNT])
-    total.sales_by_rates = _with_amount(total.sales_by_rates, rates, row[_SALES])
-
-
-def _with_amount(by_rates: AmountsByRates, rates: Rates, amount_minor: int) -> AmountsByRates:
-    amounts = Counter(dict(by_rates))
-    amounts[rates] += amount_minor
-    return tuple(amounts.items()) if amount_minor else by_rates

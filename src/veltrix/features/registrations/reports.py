@@ -7,6 +7,7 @@ and the number of missing answers.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping
 from typing import Final
 
@@ -18,6 +19,7 @@ from veltrix.domain.money.vat import type_as_sold
 from veltrix.features.registrations.answer_labels import labels_for_answers
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.slot_labels import addon_row_labels
+from veltrix.foundation.schemas.figures import FiguresOut, figures_out
 from veltrix.foundation.web.operations import ORGANIZER, Operation, QueryParam
 from veltrix.foundation.web.problems import invalid_query
 from veltrix.foundation.web.requests import HttpRequest
@@ -32,16 +34,6 @@ TICKET_TYPE_PARAM: Final = QueryParam(
     {"type": "string"},
 )
 _ZERO_COUNTS: Final = Standing()
-_SUMMED_FIELDS: Final = (
-    "places",
-    "unpaid",
-    "waiting",
-    "returned",
-    "amount_minor",
-    "tax_minor",
-    "sales_minor",
-    "sales_tax_minor",
-)
 
 
 class People(msgspec.Struct):
@@ -64,6 +56,9 @@ class TicketSales(People):
     tax_minor: int
     sales_minor: int
     sales_tax_minor: int
+    cancelled: int
+    figures: FiguresOut
+    figures_tax_minor: int
 
 
 class DaySales(People):
@@ -73,6 +68,8 @@ class DaySales(People):
     returned: int
     amount_minor: int
     sales_minor: int
+    cancelled: int
+    figures: FiguresOut
 
 
 class AnswerTotal(People):
@@ -151,14 +148,21 @@ class ReportOperations:
             tickets=[
                 _sales_of(
                     event,
-                    ticket_type,
-                    counts.sales.get(ticket_type.key, Sales()),
+                    [(ticket_type, counts.sales.get(ticket_type.key, Sales()))],
                     ticket_type.title.best(language),
                 )
                 for ticket_type in event.spec.ticket_types
             ],
             days=[
-                DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor, sales.sales_minor)
+                DaySales(
+                    *_head_counts(sales),
+                    day,
+                    sales.returned,
+                    sales.amount_minor,
+                    sales.charged_minor,
+                    sales.cancelled,
+                    figures_out(sales.figures),
+                )
                 for day, sales in counts.days.items()
             ],
             questions=[
@@ -192,18 +196,16 @@ def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSa
     """
     spec = event.spec
     fmt = Formatter(language, spec.planned_start_ms())
-    lines: dict[tuple[str, str], TicketSales] = {}
+    lines = defaultdict[tuple[str, str], list[tuple[TicketType, Sales]]](list)
     for ticket_type in spec.ticket_types:
         row_labels = addon_row_labels(spec, ticket_type, fmt)
         sales_by_row = {row: Sales() for row in row_labels or [""]} | counts.row_sales.get(
             ticket_type.key, {}
         )
         for row, sales in sales_by_row.items():
-            line = _sales_of(event, ticket_type, sales, row_labels.get(row, ticket_type.title.best(language)))
-            total = lines.setdefault((_earliest_step(spec, ticket_type), line.label), line)
-            for name in _SUMMED_FIELDS if total is not line else ():
-                setattr(total, name, getattr(total, name) + getattr(line, name))
-    return list(lines.values())
+            label = row_labels.get(row, ticket_type.title.best(language))
+            lines[_earliest_step(spec, ticket_type), label].append((ticket_type, sales))
+    return [_sales_of(event, parts, label) for (_, label), parts in lines.items()]
 
 
 def _earliest_step(spec: EventSpec, step: TicketType) -> str:
@@ -213,20 +215,30 @@ def _earliest_step(spec: EventSpec, step: TicketType) -> str:
     return step.key
 
 
-def _sales_of(event: Event, ticket_type: TicketType, sales: Sales, label: str) -> TicketSales:
-    tax_minor, sales_tax_minor = (
-        sum(_tax_of(type_as_sold(event, ticket_type, rates), minor) for rates, minor in by_rates)
-        for by_rates in (sales.by_rates, sales.sales_by_rates)
-    )
+def _sales_of(event: Event, parts: list[tuple[TicketType, Sales]], label: str) -> TicketSales:
+    """Add up the sales of one or more ticket types, under the key of the first."""
+    total = Sales()
+    tax_minor = charged_tax_minor = figures_tax_minor = 0
+    for ticket_type, type_sales in parts:
+        for rates, sales in type_sales.by_rates.items():
+            total.add(sales, rates)
+            as_sold = type_as_sold(event, ticket_type, rates)
+            tax_minor += _tax_of(as_sold, sales.amount_minor)
+            charged_tax_minor += _tax_of(as_sold, sales.charged_minor)
+            figures_tax_minor += _tax_of(as_sold, sales.figures.sales_minor)
+    first_type, _ = parts[0]
     return TicketSales(
-        *_head_counts(sales),
-        ticket_type.key,
-        label,
-        sales.returned,
-        sales.amount_minor,
-        tax_minor,
-        sales.sales_minor,
-        sales_tax_minor,
+        *_head_counts(total),
+        ticket_type=first_type.key,
+        label=label,
+        returned=total.returned,
+        amount_minor=total.amount_minor,
+        tax_minor=tax_minor,
+        sales_minor=total.charged_minor,
+        sales_tax_minor=charged_tax_minor,
+        cancelled=total.cancelled,
+        figures=figures_out(total.figures),
+        figures_tax_minor=figures_tax_minor,
     )
 
 

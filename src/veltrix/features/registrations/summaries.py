@@ -13,11 +13,13 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.events.counters import Counters
-from veltrix.features.registrations.order_rows.figures import HOUR_MS
+from veltrix.domain.figures import Figures, total_of
+from veltrix.features.registrations.order_rows.figures import HOUR_MS, stored_figures
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.features.registrations.people import People
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.feature_interfaces import InvitationNumbers
+from veltrix.foundation.schemas.figures import FiguresOut, figures_out
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.ports.access import Scope
@@ -26,8 +28,6 @@ from veltrix.ports.system import Clock
 
 _SUSPICIOUS_GROUPS_SHOWN: Final = 20
 
-# The counters for the four numbers of `TicketTotals`, in field order.
-_TICKET_COUNTERS: Final = ("taken", "waiting", "checked_in", "with_ticket")
 
 
 class TicketTotals(msgspec.Struct):
@@ -39,6 +39,7 @@ class TicketTotals(msgspec.Struct):
     waiting: int
     checked_in: int
     registrations: int
+    figures: FiguresOut
 
 
 class PaymentTotals(msgspec.Struct):
@@ -61,11 +62,6 @@ class PaymentTotals(msgspec.Struct):
     charged_back_minor: int  # the payments that have been offset against chargebacks
     withdrawn_minor: int  # what banks have taken back in chargebacks
     donated_minor: int
-
-    @property
-    def ticket_money_minor(self) -> int:
-        """What has been paid for tickets and not refunded, without fees and donations."""
-        return self.paid_minor - self.fee_minor - self.donated_minor
 
     @property
     def ticket_refund_minor(self) -> int:
@@ -115,6 +111,7 @@ class EventSummary(msgspec.Struct):
     suspicious_tickets: int = msgspec.field(name="suspicious_seats")
     suspicious_groups: list[SuspiciousOrders]
     turned_away: int  # orders refused because their network or mailbox had too many unpaid tickets
+    figures: FiguresOut
     has_invitations: bool = False
     draw: DrawTotals | UnsetType = UNSET
 
@@ -172,11 +169,17 @@ class SummaryOperations:
         suspicious_totals = await self._people.suspicious(event, orders)
         tags = await self._people.tags(event, orders)
         ticket_types = event.spec.ticket_types
+        figures = stored_figures(counts, with_test_mode=True)
         tickets = [
             TicketTotals(
-                ticket_type.key, *(counts[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
+                key,
+                taken=counts["taken"].get(key, 0),
+                waiting=counts["waiting"].get(key, 0),
+                checked_in=counts["checked_in"].get(key, 0),
+                registrations=counts["with_ticket"].get(key, 0),
+                figures=figures_out(figures.get(key, Figures())),
             )
-            for ticket_type in ticket_types
+            for key in (ticket_type.key for ticket_type in ticket_types)
         ]
         payments = None
         if counts["payments"] or counts["money"].keys() & {"priced", "withdrawn"}:
@@ -206,8 +209,11 @@ class SummaryOperations:
             suspicious_tickets=sum(group.ticket_count for group in groups),
             suspicious_groups=groups[:_SUSPICIOUS_GROUPS_SHOWN],
             turned_away=counters.turned_away(self._clock.now_ms()),
+            figures=figures_out(total_of(figures.values())),
         )
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
         if event.spec.draw is not None:
             summary.draw = DrawTotals(counters.has_entries, counts["entered"])
         return summary
+
+

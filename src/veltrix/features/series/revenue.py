@@ -1,15 +1,18 @@
-"""The API operation that adds up payments, amounts due and refunds over all occurrences of a series."""
+"""The API operation that adds up the figures and the money of a series."""
 
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 
 import msgspec
 from msgspec import UNSET
 
+from veltrix.domain.figures import Figures, figures_by_item
 from veltrix.domain.statement import without_test_money
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.features.series.records import SeriesStore
+from veltrix.foundation.schemas.figures import FiguresOut, figures_out
 from veltrix.foundation.web.operations import EVENTS, Operation
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages
@@ -30,9 +33,10 @@ class SeriesSum(msgspec.Struct):
 
 
 class SeriesSums(msgspec.Struct):
-    """The totals of a series, by currency."""
+    """The totals of a series, by currency. Unlike `items`, `figures` include the passes."""
 
     items: list[SeriesSum]
+    figures: dict[str, FiguresOut]
     next_cursor: str | None = None
 
 
@@ -47,7 +51,7 @@ class SeriesRevenueOperations:
         "getSeriesMoney",
         "Read the totals of a series",
         EVENTS,
-        "Covers all dates, excluding passes and test tickets. Reads every registration.",
+        "Covers all dates, excluding test tickets. Reads every registration.",
         scope=Scope.READ,
         filters_by_event=True,
         returns="The sums, by currency",
@@ -55,25 +59,30 @@ class SeriesRevenueOperations:
     )
     async def sums(self, organizer: str, series_id: str) -> SeriesSums:
         series = await self._store.find(organizer, series_id)
-        queries = self._queries
         sums = dict[str, SeriesSum]()
-        for occurrence in series.value.dates:
-            view = await queries.event(occurrence.event) if occurrence.event else None
+        figures = defaultdict[str, Figures](Figures)
+        for event_id in series.value.events:
+            view = await self._queries.event(event_id)
             if view is None:
                 continue
-            async for page in registration_pages(queries, Filter(occurrence.event)):
+            async for page in registration_pages(self._queries, Filter(event_id)):
                 for registration in page:
-                    _add_to_totals(sums, BookedOccurrence(registration, view.event))
+                    if registration.is_test_mode:
+                        continue
+                    for item_figures in figures_by_item(view.event, registration).values():
+                        figures[registration.currency] += item_figures
+                    if registration.payment is not UNSET and not view.event.spec.sells_passes:
+                        _add_to_totals(sums, BookedOccurrence(registration, view.event))
                 # Let other requests run between pages.
                 await asyncio.sleep(0)
-        return SeriesSums([total for total in sums.values() if total != SeriesSum(total.currency)])
+        return SeriesSums(
+            [total for total in sums.values() if total != SeriesSum(total.currency)],
+            {currency: figures_out(total) for currency, total in figures.items()},
+        )
 
 
 def _add_to_totals(sums: dict[str, SeriesSum], booked: BookedOccurrence) -> None:
-    registration = booked.registration
-    if registration.payment is UNSET or registration.is_test_mode:
-        return
-    statement = without_test_money(booked.event, registration, booked.statement)
+    statement = without_test_money(booked.event, booked.registration, booked.statement)
     total = sums.setdefault(statement.currency, SeriesSum(statement.currency))
     total.paid_minor += statement.paid_minor
     total.due_minor += statement.due_minor

@@ -17,7 +17,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.values import replace
-from veltrix.features.series.occupancy import exclusive_occupancy, is_underbooked, occupancy_of
+from veltrix.features.series.occupancy import is_underbooked
 from veltrix.features.series.occurrence_generator import active_occurrences, template_title
 from veltrix.features.series.records import Occurrence, Series, Warn, spec_fingerprint
 from veltrix.foundation.records.store import Record
@@ -239,17 +239,17 @@ def occurrence_out(
             too_few=False,
             problem=occurrence.problem or None,
         )
-    occupancy = occupancy_of(view)
-    slots = exclusive_occupancy(view)
+    places = view.places
+    slots = places.private_slots
     spec = view.event.spec
     return SeriesDateOut(
         planned_at=occurrence.at,
         starts_at=spec.starts_local[: len("2031-03-18T19:00")],
         event=view.event.id,
         status=view.event.status.value,
-        capacity=occupancy.capacity,
-        taken=occupancy.taken,
-        free=occupancy.free,
+        capacity=places.capacity,
+        taken=places.taken,
+        free=places.left,
         waiting=view.waiting,
         by_hand=is_manually_edited(occurrence, view),
         extra=extra and view.event.status in _LIVE_STATUSES,

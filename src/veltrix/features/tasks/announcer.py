@@ -11,7 +11,7 @@ import msgspec
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.tasks.kinds import Notify, Task
-from veltrix.features.tasks.news import Sale, occupancy
+from veltrix.features.tasks.news import Sale
 from veltrix.features.tasks.task_list import TaskListing
 from veltrix.features.tasks.wording import event_label, public_task
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, PublicTask
@@ -147,5 +147,7 @@ def _formatter(news: News, language: str = "") -> Formatter:
 
 def _sale_line(sale: Sale, listing: TaskListing, fmt: Formatter) -> SaleLine:
     view = listing.views[sale.event]
-    paid = fmt.money(sale.paid_minor, view.event.spec.ticket_types[0].currency) if sale.paid_minor else ""
-    return SaleLine(event_label(view.event.spec, fmt), sale.tickets, paid, *occupancy(view))
+    currency = view.event.spec.ticket_types[0].currency
+    sales = fmt.money(sale.sales_minor, currency) if sale.sales_minor else ""
+    places = view.places.private_slots or view.places
+    return SaleLine(event_label(view.event.spec, fmt), sale.tickets, sales, places.taken, places.capacity)

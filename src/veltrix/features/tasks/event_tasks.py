@@ -18,6 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.events.times import known_or
+from veltrix.domain.figures import total_of
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.statement import statement_of
@@ -30,7 +31,7 @@ from veltrix.features.payments.bank.restore_operations import RestoreOperations
 from veltrix.features.payments.bank.statement_times import StatementTimeStore
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.features.payments.online.records import PaymentRecord, Stage
-from veltrix.features.registrations.order_rows.figures import HOUR_MS
+from veltrix.features.registrations.order_rows.figures import HOUR_MS, stored_figures
 from veltrix.features.registrations.order_rows.reader import EventOrders, OrderRows
 from veltrix.features.registrations.people import People
 from veltrix.features.tasks.kinds import Task, TaskKind
@@ -70,7 +71,7 @@ class EventTaskFinder:
     async def compute(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
         """Compute the event's cacheable tasks and totals, or return None if that would take long.
 
-        Return (tasks, real money paid, number of test mode tickets, `expiries_ms` for `poll`).
+        Return (tasks, tickets, sales, `expiries_ms` for `poll`).
         """
         try:
             async with asyncio.timeout(_ORDER_ROWS_TIMEOUT_S):
@@ -82,7 +83,7 @@ class EventTaskFinder:
             return Task.from_cases(kind, event.id, await orders.ids(label), deadline_ms)
 
         tasks = [await self._refunds(event, orders)]
-        money, starts_ms = orders.totals["money"], _start_deadline_ms(event)
+        starts_ms = _start_deadline_ms(event)
         if not event.spec.archived:
             tasks.append(await task_for(TaskKind.REFUNDS_ELSEWHERE, Label.REFUND_ELSEWHERE))
             tasks.append(await task_for(TaskKind.CANCELLED_DAY_TICKETS, Label.CANCELLED_DAY))
@@ -110,9 +111,8 @@ class EventTaskFinder:
             tasks.append(await self._missing_answers(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
             tasks.append(Task(TaskKind.MONEY_KEPT, event.id, orders.count(Label.MONEY_KEPT)))
-        test_mode = orders.totals["practice"]
-        paid_minor = money.get("paid", 0) - test_mode.get("paid", 0)
-        return [task for task in tasks if task.count], paid_minor, test_mode.get("tickets", 0), expiries_ms
+        figures = total_of(stored_figures(orders.totals, with_test_mode=False).values())
+        return [task for task in tasks if task.count], figures.tickets, figures.sales_minor, expiries_ms
 
     async def _missing_files(self, event: Event) -> Task:
         """Return the task for orders that have yet to upload a file that the registration form asks for."""

@@ -13,10 +13,8 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.features.tasks.kinds import Notify, Task
 from veltrix.features.tasks.task_list import TaskListing
-from veltrix.ports.queries import EventView
 
 _NOTIFICATION_GAP_MS: Final = 300_000
 """The shortest time between two task notifications to an organization."""
@@ -43,11 +41,11 @@ class LastNotification(msgspec.Struct):
 
 
 class Sale(msgspec.Struct):
-    """The change of an event's tickets and payments since the last summary."""
+    """The change of an event's tickets and sales since the last summary."""
 
     event: str
     tickets: int
-    paid_minor: int
+    sales_minor: int
 
 
 class NotificationState(msgspec.Struct):
@@ -57,8 +55,10 @@ class NotificationState(msgspec.Struct):
     tasks_ms: int = 0
     """The time of the last task notification."""
     sold: dict[str, tuple[int, int]] = {}
-    """Each watched event's ticket count and amount paid at `summary_ms`, the time of the last summary."""
+    """Each watched event's tickets and sales at `summary_ms`, the time of the last summary."""
     summary_ms: int = 0
+    counts_sales: bool = False
+    """False if `sold` has the places taken and the money held instead, as up to release 1.2.0."""
 
     def take_tasks(self, listing: TaskListing, now_ms: int) -> list[Task]:
         """Return the tasks that are due for a notification, and mark them as notified."""
@@ -96,30 +96,19 @@ class NotificationState(msgspec.Struct):
         previous_totals, self.sold = self.sold, {}
         for event, snapshot in listing.snapshots.items():
             view = listing.views[event]
-            taken, _ = occupancy(view)
-            tickets = taken - snapshot.test_tickets
-            totals = self.sold[event] = tickets, snapshot.paid_minor
+            totals = self.sold[event] = snapshot.tickets, snapshot.sales_minor
             # The totals of an ended event are forgotten. If it is rescheduled, do not report them as new.
             has_moved = view.event.created_ms < self.summary_ms < view.event.moves.rescheduled_ms
-            tickets_before, paid_before_minor = previous_totals.get(event, totals if has_moved else (0, 0))
-            sale = Sale(event, tickets - tickets_before, snapshot.paid_minor - paid_before_minor)
+            tickets_before, sales_before_minor = previous_totals.get(event, totals if has_moved else (0, 0))
+            sale = Sale(event, snapshot.tickets - tickets_before, snapshot.sales_minor - sales_before_minor)
             # Report nothing on the first call, or for an event that had ended by the last summary.
-            if (sale.tickets or sale.paid_minor) and 0 < self.summary_ms < view.event.spec.effective_end_ms():
+            is_news = self.counts_sales and self.summary_ms < view.event.spec.effective_end_ms()
+            if is_news and (sale.tickets or sale.sales_minor):
                 sales.append(sale)
-        self.summary_ms = now_ms
+        self.summary_ms, self.counts_sales = now_ms, True
         return sorted(
             sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.planned_start_ms())
         )
-
-
-def occupancy(view: EventView) -> tuple[int, int]:
-    """Return the taken seats and the capacity of the event's ticket pools, without add-ons."""
-    ticket_types = view.event.spec.ticket_types
-    keys = set(
-        counted_pools(ticket_type.pools for ticket_type in ticket_types if ticket_type.addon_to is None)
-    )
-    pools = [pool for pool in view.pools if pool.key in keys]
-    return sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools)
 
 
 def _is_notification_due(task: Task, last: LastNotification | None, now_ms: int) -> bool:

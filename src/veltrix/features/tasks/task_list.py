@@ -39,9 +39,6 @@ _REQUEST_BUDGET_S: Final = 0.3  # the time budget for recomputing snapshots duri
 _REVIEW_BUDGET_S: Final = 5.0  # the time budget for recomputing snapshots during a background review
 _QUIET_MS: Final = 2_000  # how long an event must be unchanged before a review recomputes its snapshot
 
-_SNAPSHOT_RECORD_ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
-"""The id of the snapshot record. It depends on the task kinds, so releases do not share incompatible data."""
-
 
 class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
     """An event's cached tasks and totals.
@@ -53,13 +50,17 @@ class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
     next_offset: int = -1
     counted_ms: int = 0
     counted: list[Task] = []
-    paid_minor: int = 0
-    test_tickets: int = 0
+    tickets: int = 0
+    sales_minor: int = 0
     expiries_ms: list[int] = []
     polled: list[Task] = []
 
 
 _EMPTY_SNAPSHOT: Final = Snapshot()
+_SNAPSHOT_RECORD_ID: Final = str(
+    zlib.crc32(" ".join(sorted([*TaskKind, *Snapshot.__struct_fields__])).encode())
+)
+"""The id of the snapshot record. It depends on the content, so releases do not share incompatible data."""
 
 
 class TaskListing(NamedTuple):

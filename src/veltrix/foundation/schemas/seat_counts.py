@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.figures import Places
 from veltrix.foundation.schemas.events import hidden_pools
 from veltrix.ports.queries import EventView
 
@@ -18,6 +19,16 @@ class PoolSeats(msgspec.Struct):
     free: int
 
 
+class PlacesOut(msgspec.Struct):
+    """An event's places for people, without add-ons. A cancelled slot has none. If every ticket needs a
+    private slot, `private_slots` counts those."""
+
+    capacity: int
+    taken: int
+    left: int
+    private_slots: PlacesOut | None
+
+
 class AsOf(msgspec.Struct):
     """A position in the log: all commands of the partition before `offset` are counted."""
 
@@ -29,7 +40,7 @@ class Seats(msgspec.Struct):
     """The free seats of an event. `waiting` is the number of registrations on the waitlist.
 
     `waiting_addons` has the number of add-ons that wait although their ticket has a seat, by category. It is
-    omitted if there are none. `in_line`, only for the organizer: requests that are not decided yet.
+    omitted if there are none. Only the organizer gets `places`, and `in_line`: the undecided requests.
     """
 
     event: str
@@ -38,6 +49,12 @@ class Seats(msgspec.Struct):
     waiting: int
     waiting_addons: dict[str, int] | UnsetType = UNSET
     in_line: int | UnsetType = UNSET
+    places: PlacesOut | UnsetType = UNSET
+
+
+def places_out(places: Places) -> PlacesOut:
+    private_slots = places_out(places.private_slots) if places.private_slots else None
+    return PlacesOut(places.capacity, places.taken, places.left, private_slots)
 
 
 def seats_out(view: EventView, *, full: bool = False) -> Seats:
@@ -53,4 +70,5 @@ def seats_out(view: EventView, *, full: bool = False) -> Seats:
         ],
         view.waiting,
         dict(sorted(view.waiting_addons.items())) or UNSET,
+        places=places_out(view.places) if full else UNSET,
     )

@@ -132,8 +132,8 @@ async def test_report_workbook_has_sheets_for_answers_tickets_and_days():
         book = CalamineWorkbook.from_filelike(io.BytesIO(response.content))
         answers, tickets, days = (book.get_sheet_by_name(name).to_python() for name in book.sheet_names)
         assert ["Essen", "Vegan!", 1.0, 1.0, 0.0] in answers
-        assert ["Standard", 1.0, 1.0, 0.0, 0.0, 119.0, 19.0] in tickets
-        assert [row[1:] for row in days[1:]] == [[1.0, 1.0, 0.0, 0.0, 164.0]]
+        assert ["Standard", 1.0, 1.0, 0.0, 0.0, 119.0, 19.0, 1.0, 1.0, 119.0] in tickets
+        assert [row[1:] for row in days[1:]] == [[1.0, 1.0, 0.0, 0.0, 164.0, 1.0, 1.0, 164.0]]
         assert isinstance(days[1][0], date)
 
 

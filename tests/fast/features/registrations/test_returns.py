@@ -180,10 +180,10 @@ async def test_console_shows_a_cancelled_event_as_unrefunded_until_only_donation
         await event.call("POST", "/cancel")
         await settle()
         assert "ada@example.org · Cancelled" in await owner.open("/console?q=ada")
-        assert figures(await owner.open("/console/finances"))["To refund or decide"] == "€40"
+        assert figures(await owner.open("/console/finances"))["To refund"] == "€40"
         await act(event, order, "money-returns", unused=True)
         await settle()
-        assert figures(await owner.open("/console/finances"))["To refund or decide"] == "€40"
+        assert figures(await owner.open("/console/finances"))["To refund"] == "€40"
         assert "money_kept" not in (await platform.organizer.get("/v1/tasks")).text
         await act(event, order, "money-returns")
         assert await owed_minor(event, order) == 6500

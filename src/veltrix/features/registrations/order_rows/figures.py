@@ -11,24 +11,27 @@ numbered from the Unix epoch. The counters are:
 - `money`: amounts, such as `paid`, `due`, `refund` and `returned`.
 - `received`: amounts received, by payment source.
 - `transfer_hours`: holds that await a bank transfer, by the hour of their deadline.
-- `practice`: the `tickets` and `paid` amount of test mode orders, which the other counters include.
+- `figures`: those of `domain/figures.py` by name and ticket type, such as `figures/tickets/regular`.
+- `test_figures`: the same for orders in test mode. All other counters include those orders.
 
-Rows are stored, so a change of their meaning needs a migration that empties their tables.
+Rows are stored, so a change of their meaning needs a new `ROW_FORMAT`.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from functools import cache
 from typing import Final
 
 from msgspec import UNSET
+from msgspec.structs import asdict
 
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.figures import Figures, figures_by_type
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.money.returns import donated_minor
@@ -50,6 +53,8 @@ from veltrix.ports.order_rows import Label, Movement, OrderRow
 
 HOUR_MS: Final = 3_600_000
 
+_FIGURES: Final = "figures"
+_TEST_FIGURES: Final = "test_figures"
 _Figures = defaultdict[str, int]
 
 
@@ -59,6 +64,11 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
     if status is RegistrationStatus.DELETED:
         return OrderRow(registration.id, seq, registration.arrival, Label(0), person="", figures={})
     figures = _ticket_figures(registration)
+    counter = _TEST_FIGURES if registration.is_test_mode else _FIGURES
+    for ticket_type, type_figures in figures_by_type(event, registration).items():
+        for name, amount in asdict(type_figures).items():
+            if amount:
+                figures[f"{counter}/{name}/{ticket_type}"] = amount
     labels = _labels(event, registration)
     movements = []
     if registration.payment is not UNSET:
@@ -76,6 +86,17 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
         (order_of_invoice(registration, invoice), invoice.date) for invoice in registration.invoices or ()
     }
     return OrderRow(registration.id, seq, registration.arrival, labels, person, counted, movements, invoices)
+
+
+def stored_figures(totals: Mapping[str, Mapping[str, int]], *, with_test_mode: bool) -> dict[str, Figures]:
+    """Return the figures by ticket type that an event's totals hold."""
+    by_type = defaultdict[str, Counter[str]](Counter)
+    counters = [_FIGURES, _TEST_FIGURES] if with_test_mode else [_FIGURES]
+    for counter in counters:
+        for key, amount in totals.get(counter, {}).items():
+            name, _, ticket_type = key.partition("/")
+            by_type[ticket_type][name] += amount
+    return {ticket_type: Figures(**amounts) for ticket_type, amounts in by_type.items()}
 
 
 def labels_of(members: Iterable[Enum]) -> Label:
@@ -172,9 +193,6 @@ def _add_money(figures: _Figures, registration: Registration, statement: Stateme
     # A transfer is not awaited while a payment awaits review.
     if deadline_ms and payment and payment.method is PaymentMethod.TRANSFER and not payment.questions:
         figures[f"transfer_hours/{deadline_ms // HOUR_MS}"] = 1
-    if registration.is_test_mode:
-        figures["practice/tickets"] = is_seated * len(registration.tickets())
-        figures["practice/paid"] = statement.paid_minor
     for state in statement.states:
         figures[f"payments/{state}"] = 1
     if is_seated and registration.has_price():

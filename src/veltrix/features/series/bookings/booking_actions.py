@@ -32,6 +32,7 @@ from veltrix.domain.commands import (
     ReturnMoney,
     ReversePayment,
 )
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.course_fees import never_paid_minor
 from veltrix.domain.money.orders import order_of, payment_id
@@ -316,6 +317,12 @@ class BookingActions:
         if progress.undecided is UNSET:
             occurrences = await self.booking_lookup.refund_group(registration)
             undecided_minor = total_retainable(occurrences)
+            if keep:  # only what the organizer was shown, and not the prices of a cancelled date
+                occurrences = [
+                    booked
+                    for booked in occurrences
+                    if booked.statement.undecided_minor or booked.event.status is not EventStatus.CANCELLED
+                ]
             progress.undecided = [booked.registration.id for booked in occurrences] if undecided_minor else []
             return Step.CONTINUE
         updated = list[BookedOccurrence]()

@@ -28,7 +28,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import may_enter
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
 from veltrix.features.registrations.booked_occurrences import is_same_person
-from veltrix.features.series.occupancy import PUBLISHED_STATUSES, occupancy_of, ticket_types_at
+from veltrix.features.series.occupancy import PUBLISHED_STATUSES, ticket_types_at
 from veltrix.features.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.features.series.rebooking.job import RebookingJob, RebookingParams, has_joined
 from veltrix.features.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
@@ -489,4 +489,4 @@ def has_room_for(
             free_by_key[slot.key] = free_by_key.get(slot.key, view.free_in(slot)) - 1
         for pool in ticket_type.pools:
             free_by_key[pool] = free_by_key.get(pool, 0) - 1
-    return bool(tickets) and min(free_by_key.values(), default=0) >= 0 and occupancy_of(view).free > 0
+    return bool(tickets) and min(free_by_key.values(), default=0) >= 0 and view.places.left > 0

@@ -15,7 +15,6 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain.identifiers import EVENT
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.series.occupancy import occupancy_of
 from veltrix.features.series.rebooking.offers import Rebookings
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.links import Links
@@ -85,7 +84,7 @@ class RebookingOperations:
         by_staff = access.link is None
         alternatives = await self._rebookings.alternatives(registration, event, by_staff=by_staff) or []
         items = [
-            OtherDateOut(view.event.id, view.event.spec.starts_local, occupancy_of(view).free)
+            OtherDateOut(view.event.id, view.event.spec.starts_local, view.places.left)
             for view in alternatives
             if _caller_sees(request, view.event.id)
         ]

@@ -1,7 +1,4 @@
-"""Computes an event's sale state and occupancy.
-
-A pool is a capacity that ticket types share.
-"""
+"""Finds an event's sale state and its places."""
 
 from __future__ import annotations
 
@@ -9,9 +6,10 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
-from veltrix.domain.waitlist_promotion import counted_pools
+from msgspec import UNSET
+
 from veltrix.foundation.schemas.events import EventOut, TicketTypeOut, WindowOut
-from veltrix.foundation.schemas.seat_counts import Seats
+from veltrix.foundation.schemas.seat_counts import PlacesOut, Seats
 
 
 class Sale(NamedTuple):
@@ -21,13 +19,6 @@ class Sale(NamedTuple):
     """The event's status, except that an open event is `planned` before its sale and `over` after it."""
     opens_ms: int = 0
     """When a `planned` sale begins; otherwise 0."""
-
-
-class Occupancy(NamedTuple):
-    """The number of seats taken, and the event's capacity."""
-
-    taken: int
-    capacity: int
 
 
 def sale_of(event: EventOut, now_ms: int) -> Sale:
@@ -43,11 +34,9 @@ def sale_of(event: EventOut, now_ms: int) -> Sale:
     return Sale("over")
 
 
-def occupancy_of(event: EventOut, seats: Seats) -> Occupancy:
-    """Return the event's occupancy, ignoring add-on pools and pools that are subsets of another."""
-    keys = set(counted_pools(ticket.pools for ticket in _tickets(event)))
-    pools = [pool for pool in seats.pools if pool.key in keys]
-    return Occupancy(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
+def places_of(seats: Seats) -> PlacesOut:
+    assert seats.places is not UNSET, "the console reads as the organizer"
+    return seats.places
 
 
 def _tickets(event: EventOut) -> list[TicketTypeOut]:

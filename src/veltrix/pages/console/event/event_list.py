@@ -21,20 +21,26 @@ from veltrix.features.events.visible_events import NO_SERIES
 from veltrix.features.organizers.drafts import DraftList
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.recurrence_text import describe_recurrence, shift_recurrence
-from veltrix.features.series.schemas import SeriesDatePage, SeriesOut, SeriesPage, recurrence_of
+from veltrix.features.series.schemas import (
+    SeriesDateOut,
+    SeriesDatePage,
+    SeriesOut,
+    SeriesPage,
+    recurrence_of,
+)
 from veltrix.features.tasks.kinds import TaskKind
 from veltrix.features.tasks.operations import OpenTasks, SearchResult
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.payment_methods import TextOut
-from veltrix.foundation.schemas.seat_counts import Seats
+from veltrix.foundation.schemas.seat_counts import PlacesOut, Seats
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.event_days import schedule_of
 from veltrix.pages.console.common.events import is_paid, text_of
 from veltrix.pages.console.common.member_events import listed_event, member_query, read_events
 from veltrix.pages.console.common.pages import ANY_ROLE, PageGroup, Visitor, console_page
-from veltrix.pages.console.common.sale_status import Occupancy, occupancy_of
+from veltrix.pages.console.common.sale_status import places_of
 from veltrix.pages.console.event.tasks import task_line
 from veltrix.pages.kit.parts import Badge, Link
 from veltrix.ports.access import Scope
@@ -47,8 +53,8 @@ _OMITTED_TASK_KINDS: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 """The tasks that the list omits, because every page already shows a warning about them."""
 _NEXT_DATES: Final = 5
 """How many upcoming occurrences are read to describe a series."""
-_REVENUE_BUDGET_S: Final = 0.5
-"""Time budget for computing revenue; after it, the page is shown with incomplete figures."""
+_SALES_BUDGET_S: Final = 0.5
+"""Time budget for computing sales; after it, the page is shown with incomplete figures."""
 
 
 class ListedSeries(msgspec.Struct):
@@ -76,10 +82,10 @@ class EventListCard:
     title: str
     status: Badge
     when: str
-    room: Occupancy | None
+    places: PlacesOut | None
     """The occupancy of the event, or of a series' next occurrence."""
     figure: str
-    """The text beside the occupancy: the revenue, the waitlist length or the number of occurrences."""
+    """The text beside the places: the sales, the waitlist length or the number of occurrences."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +145,7 @@ class EventListPages(PageGroup):
         else:
             events = await groups[active_filter].entries(visitor, page_start, page_end)
             total = groups[active_filter].size
-        cards, is_revenue_complete = await self._cards(visitor, events)
+        cards, are_sales_complete = await self._cards(visitor, events)
         # A member who is restricted to certain events (`member.events`) cannot create others.
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
         shows_saved_forms = may_create and not search_words and page_number == 1
@@ -169,7 +175,7 @@ class EventListPages(PageGroup):
             has_events=any(group.size for group in groups.values()),
             may_create=may_create,
             cards=cards,
-            counted=is_revenue_complete and tasks.complete,
+            counted=are_sales_complete and tasks.complete,
             search=search,
             next_page=f"{page_url_prefix}{page_number + 1}" if total > page_end else "",
             previous_page=f"{page_url_prefix}{page_number - 1}" if page_number > 1 else "",
@@ -178,35 +184,35 @@ class EventListPages(PageGroup):
         )
 
     async def _cards(self, visitor: Visitor, events: list[EventOrSeries]) -> tuple[list[EventListCard], bool]:
-        """Return the list entries, and whether their revenue was computed within the time budget."""
+        """Return the list entries, and whether their sales were computed within the time budget."""
         now_s = self.console.clock.monotonic_s
         fmt = visitor.fmt
         cards = list[EventListCard]()
         is_complete = True
-        deadline_s = now_s() + _REVENUE_BUDGET_S
-        # Revenue comes from an event's summary, which can be slow to compute. Both the time and the number of
-        # summaries are therefore limited, and the remaining entries show no revenue.
+        deadline_s = now_s() + _SALES_BUDGET_S
+        # Sales come from an event's summary, which can be slow to compute. Both the time and the number of
+        # summaries are therefore limited, and the remaining entries show no sales.
         summaries_left = limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
                 cards.append(await _series_card(visitor, event.series))
                 continue
             seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-            occupancy = occupancy_of(event, seats)
+            places = places_of(seats)
             figure = visitor.text["event"]["waiting"].format(count=seats.waiting) if seats.waiting else ""
-            if is_paid(event) and occupancy.taken and summaries_left:
+            if is_paid(event) and event.status != "draft" and summaries_left:
                 summaries_left -= 1
                 path = f"/v1/events/{event.id}/summary"
                 totals = None if now_s() > deadline_s else await visitor.api.read(EventSummary, path)
                 if totals is None:
                     is_complete = False
                 elif totals.payments:
-                    figure = fmt.money(totals.payments.paid_minor, totals.payments.currency)
-            cards.append(_event_card(visitor, event, occupancy, figure))
+                    figure = fmt.money(totals.figures.sales_minor, totals.payments.currency)
+            cards.append(_event_card(visitor, event, places, figure))
         return cards, is_complete
 
 
-def _event_card(visitor: Visitor, event: EventOut, occupancy: Occupancy, figure: str) -> EventListCard:
+def _event_card(visitor: Visitor, event: EventOut, places: PlacesOut, figure: str) -> EventListCard:
     fmt = visitor.fmt
     zone = event.time_zone
     when = fmt.days(event.start, event.end, zone)
@@ -222,9 +228,17 @@ def _event_card(visitor: Visitor, event: EventOut, occupancy: Occupancy, figure:
         title=title,
         status=status,
         when=when,
-        room=occupancy,
+        places=places.private_slots or places,
         figure=figure,
     )
+
+
+def _places_at(date: SeriesDateOut) -> PlacesOut:
+    """Return the places of a date, or its private slots if every ticket needs one."""
+    if date.exclusive_slots:
+        booked = date.booked_slots or 0
+        return PlacesOut(date.exclusive_slots, booked, date.exclusive_slots - booked, None)
+    return PlacesOut(date.capacity, date.taken, date.free, None)
 
 
 async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
@@ -253,7 +267,7 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
         title=text_of(series.title, visitor),
         status=Badge(visitor.text["status"][state], "good" if state == "open" else "plain"),
         when=when,
-        room=Occupancy(next_occurrence.taken, next_occurrence.capacity) if next_occurrence else None,
+        places=_places_at(next_occurrence) if next_occurrence else None,
         figure=words["dates"].format(count=series.coming) if series.coming else "",
     )
 

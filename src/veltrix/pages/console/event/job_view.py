@@ -128,7 +128,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         seats = await read_seats(visitor, event)
         # There may be more applications than free seats, so say what happens to the rest.
         overflow_text = words["rest_waits" if event.waitlist else "rest_stays"]
-        consequences.append(f"{seats_left(visitor, event, seats)}. {overflow_text}")
+        consequences.append(f"{seats_left(visitor, seats)}. {overflow_text}")
     creates_holds = is_preview and any(_is_held(person, event) for person in accepted_people)
     return JobView(
         kind=kind,

@@ -1,4 +1,4 @@
-"""An event's overview page (sales, revenue and tasks), its status actions and the live view.
+"""An event's overview page (figures and tasks), its status actions and the live view.
 
 A status action is posted twice: the first request returns a confirmation page, whose form repeats the
 request. When an event is cancelled, that form's field `return_money` chooses the refunds:
@@ -29,7 +29,7 @@ from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.days import CancellationImpact
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.seat_counts import Seats
+from veltrix.foundation.schemas.seat_counts import PlacesOut, Seats
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
@@ -46,7 +46,7 @@ from veltrix.pages.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.pages.console.common.sale_status import Occupancy, occupancy_of
+from veltrix.pages.console.common.sale_status import places_of
 from veltrix.pages.console.common.ticket_types import is_over, ticket_limit, ticket_types
 from veltrix.pages.console.event.checklist import checklist_of
 from veltrix.pages.console.event.comparable_events import comparable_events
@@ -78,7 +78,10 @@ class SalesRow(NamedTuple):
     """The comma-separated keys of the price steps, to filter the People tab."""
     title: str
     price: str
+    sold: int
+    reserved: int
     taken: int
+    """What uses the capacity, which includes reservations and visits with a pass."""
     waiting: int
     most: int
     """The ticket type's capacity, or 0 if no capacity is shown (see `ticket_limit`)."""
@@ -99,8 +102,8 @@ class OverviewPages(PageGroup):
     async def live(self, visitor: Visitor) -> HttpResponse:
         """Show the live sales counters, for watching the first minutes of a sale."""
         event = await read_event(visitor)
-        seats, occupancy = await _seats(visitor, event)
-        return visitor.page("live.html", event=event, seats=seats, room=occupancy)
+        seats, places = await _seats(visitor, event)
+        return visitor.page("live.html", event=event, seats=seats, places=places)
 
     @console_form("/events/{event}", "eventAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -169,7 +172,7 @@ class OverviewPages(PageGroup):
             return visitor.page(
                 "draft.html", problem, event=event, checklist=await checklist_of(visitor, event)
             )
-        seats, occupancy = await _seats(visitor, event)
+        seats, places = await _seats(visitor, event)
         totals = await self._in_time(summary_of(visitor, event.id), _SUMMARY_TIMEOUT_S)
         domain_event = (await self._event_cache.latest(event.id)).event
         sales_curve = curve_of(event, totals.hours if totals else [])
@@ -181,7 +184,7 @@ class OverviewPages(PageGroup):
             problem,
             event=event,
             seats=seats,
-            room=occupancy,
+            places=places,
             public_url=public_url(event, visitor.organizer_slug),
             totals=totals,
             sold=_sales_rows(visitor, event, totals) if totals else [],
@@ -224,9 +227,9 @@ class OverviewPages(PageGroup):
         return read_task.result() if done else None
 
 
-async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Occupancy]:
+async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, PlacesOut]:
     seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-    return seats, occupancy_of(event, seats)
+    return seats, places_of(seats)
 
 
 def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[SalesRow]:
@@ -253,6 +256,8 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
                 ticket_type=",".join(stepped_type.keys),
                 title=titles[stepped_type.key],
                 price=price,
+                sold=sum(row.figures.sold for row in step_totals),
+                reserved=sum(row.figures.reserved for row in step_totals),
                 taken=taken,
                 waiting=waiting,
                 most=limit,

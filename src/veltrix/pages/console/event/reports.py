@@ -68,11 +68,12 @@ class ReportPages(PageGroup):
             if question.question == query.get("question"):
                 answers = _answers(visitor, event, question)
                 return visitor.page("all_answers.html", answers=answers, **values)
-        totals = await summary_of(visitor, event.id) if event.draw else None
+        totals = await summary_of(visitor, event.id)
         return visitor.page(
             "reports.html",
             problem,
-            requested=requested_by_type(visitor, event, totals) if totals else [],
+            requested=requested_by_type(visitor, event, totals) if event.draw else [],
+            figures=totals.figures if totals.payments else None,
             report=report,
             questions=[
                 _answers(visitor, event, question, _REPORT_ANSWERS_MAX) for question in report.questions

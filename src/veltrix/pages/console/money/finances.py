@@ -10,12 +10,9 @@ from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from typing import Final
 
-from veltrix.features.journal.finances import MONTH, JournalPaymentPage, JournalTotalList, OpenAmounts
-from veltrix.features.tasks.kinds import TaskKind
-from veltrix.features.tasks.operations import OpenTasks
-from veltrix.foundation.web.problems import OtherEvent, Problem
+from veltrix.features.journal.finances import MONTH, JournalPaymentPage, JournalTotalList
+from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, media_type
-from veltrix.pages.console.common.events import summary_of
 from veltrix.pages.console.common.pages import (
     Fields,
     PageGroup,
@@ -61,7 +58,7 @@ class FinancePages(PageGroup):
 
     @console_page("GET", "/finances/open", "openAmounts", Scope.READ)
     async def open_amounts(self, visitor: Visitor) -> HttpResponse:
-        totals = await _totals(visitor)
+        totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals")
         return visitor.page("open_amounts.html", totals=totals.items, event_name=partial(event_name, visitor))
 
 
@@ -77,26 +74,6 @@ def present_month(visitor: Visitor) -> date:
     return datetime.fromtimestamp(visitor.fmt.now_ms / 1000, UTC).date().replace(day=1)
 
 
-async def _totals(visitor: Visitor, **query: str) -> JournalTotalList:
-    """Read the journal's totals, and add the ticket money of cancelled events to the refunds owed.
-
-    The journal itself counts the tickets of a cancelled event as still sold.
-    """
-    totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals", **query)
-    by_currency = {total.currency: total for total in totals.items}
-    for task in (await visitor.api.read(OpenTasks, "/v1/tasks")).tasks:
-        if task.kind != TaskKind.MONEY_KEPT or not task.event:
-            continue
-        sums = (await summary_of(visitor, task.event)).payments
-        if sums and (total := by_currency.get(sums.currency)):
-            total.refund_minor += sums.ticket_money_minor - sums.refund_minor
-            total.events = [
-                OpenAmounts(OtherEvent(task.event, task.subject), 0, sums.ticket_money_minor),
-                *(amounts for amounts in total.events if amounts.event.id != task.event),
-            ]
-    return totals
-
-
 async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
     if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
@@ -105,7 +82,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     shows_all = "all" in visitor.query
     month = f"{first_day:%Y-%m}"
     limit = _PAGE_ROWS if shows_all else _NEWEST_ROWS
-    totals = await _totals(visitor, month=month)
+    totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals", month=month)
     transfers = await read_unmatched_payments(visitor)
     refunds = [(total.currency, owed) for total in totals.items for owed in total.events if owed.refund_minor]
     return visitor.page(

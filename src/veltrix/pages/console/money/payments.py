@@ -16,6 +16,7 @@ from veltrix.features.payments.lists import PaymentPage, PaymentRow
 from veltrix.features.payments.online.operations import PaymentList, PaymentShown
 from veltrix.features.registrations.summaries import PaymentTotals
 from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.figures import FiguresOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
@@ -120,7 +121,8 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     payment_page = await visitor.api.read(
         PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_PAGE_SIZE
     )
-    sums = (await summary_of(visitor, event.id)).payments
+    summary = await summary_of(visitor, event.id)
+    sums = summary.payments
     return visitor.page(
         "payments.html",
         problem,
@@ -128,7 +130,8 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
         # Whether to warn that the online payments are only tests.
         practising=sums and sums.received.get("provider") and await uses_test_payments(visitor, event),
         fault_texts=visitor.fault_texts(problem),
-        figures=await _figures(visitor, event, sums) if sums else [],
+        figures=await _figures(visitor, event, sums, summary.figures) if sums else [],
+        summary=summary,
         questions=[
             *await _online_questions(visitor, event),
             *(transfer_question(visitor, question) for question in unmatched_transfers.items),
@@ -140,12 +143,15 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     )
 
 
-async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> list[Figure]:
-    """Return the totals: received, still due, to be refunded, charged back and refunded.
+async def _figures(
+    visitor: Visitor, event: EventOut, sums: PaymentTotals, totals: FiguresOut
+) -> list[Figure]:
+    """Return the totals: payments, due, reserved, to refund, charged back and refunded.
 
-    `paid_minor` is a net amount. If 1,000 was received, 200 refunded (`returned_minor`) and 50 charged back,
-    it is 750. The amount received is therefore the sum of the three.
+    `paid_minor` is a net amount. If 1,000 was paid, 200 refunded (`returned_minor`) and 50 charged back, it
+    is 750. The payments are therefore the sum of the three.
     """
+    labels = visitor.text["figures"]
     words = visitor.text["payments"]
 
     def money(minor: int) -> str:
@@ -161,22 +167,28 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
         sources = words["sources"][next(iter(sums.received))]
     figures = [
         Figure(
-            words["received"], money(sums.paid_minor + sums.returned_minor + sums.charged_back_minor), sources
+            labels["payments"],
+            money(sums.paid_minor + sums.returned_minor + sums.charged_back_minor),
+            sources,
         )
     ]
+    if event.status != "cancelled":
+        due_link = orders_link("due")
+        figures.append(
+            Figure(labels["due"], money(totals.due_minor), link=due_link if totals.due_minor else None)
+        )
+        if totals.reserved_minor:
+            figures.append(
+                Figure(
+                    labels["reserved"],
+                    money(totals.reserved_minor),
+                    link=None if totals.due_minor else due_link,
+                )
+            )
     # A refund is undecided until the organizer grants it or keeps the money as a fee.
-    refund_label = words["to_return"]
-    refund_minor = sums.refund_minor
     undecided_note = ""
-    if event.status == "cancelled":
-        # Buyers owe nothing any more, and get everything back except earlier fees and donations.
-        refund_minor = sums.ticket_money_minor
-    else:
-        figures.append(Figure(words["still_owed"], money(sums.due_minor), link=orders_link("due")))
-        if undecided_minor := min(sums.undecided_minor, refund_minor):
-            refund_label = words["open_refunds"]
-            if undecided_minor < refund_minor:
-                undecided_note = words["undecided_part"].format(amount=money(undecided_minor))
+    if 0 < sums.undecided_minor < totals.to_refund_minor and event.status != "cancelled":
+        undecided_note = words["undecided_part"].format(amount=money(sums.undecided_minor))
     bank_refunds = await visitor.api.read(
         TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_PAGE_SIZE
     )
@@ -184,7 +196,7 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
     refund_link = (
         bank_refunds_link if bank_refunds.items or bank_refunds.next_cursor else orders_link("refund_owed")
     )
-    figures.append(Figure(refund_label, money(refund_minor), undecided_note, refund_link))
+    figures.append(Figure(labels["to_refund"], money(totals.to_refund_minor), undecided_note, refund_link))
     if sums.withdrawn_minor:  # taken back by banks in chargebacks
         figures.append(Figure(visitor.text["books"]["withdrawn"], money(sums.withdrawn_minor)))
     return [*figures, Figure(words["returned"], money(sums.returned_minor))]

@@ -16,7 +16,7 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.pages.console.common.pages import Visitor
-from veltrix.pages.console.common.sale_status import occupancy_of
+from veltrix.pages.console.common.sale_status import places_of
 from veltrix.pages.console.common.ticket_names import TicketNames
 from veltrix.pages.console.common.ticket_types import ticket_types
 from veltrix.pages.console.people.answers_view import QuestionAnswerPairs, answers_of
@@ -64,7 +64,7 @@ async def read_applications(visitor: Visitor, event: EventOut, total: int, curso
         total=max(total, len(page.items)),
         shown=[_application(visitor, event, seats, registration) for registration in page.items],
         next_page=f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
-        seats_left=seats_left(visitor, event, seats),
+        seats_left=seats_left(visitor, seats),
         mailed=visitor.mail_notice(visitor.text["applications"]["mailed"]),
         may_answer=can_decide_applications(event),
     )
@@ -78,11 +78,9 @@ def can_decide_applications(event: EventOut) -> bool:
     return event.status not in ("ended", "cancelled")
 
 
-def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
-    occupancy = occupancy_of(event, seats)
-    words = visitor.text["applications"]
-    left = max(0, occupancy.capacity - occupancy.taken)
-    return str(words["seats_left"].format(count=left, capacity=visitor.fmt.count(occupancy.capacity)))
+def seats_left(visitor: Visitor, seats: Seats) -> str:
+    places, words = places_of(seats), visitor.text["applications"]
+    return str(words["seats_left"].format(count=places.left, capacity=visitor.fmt.count(places.capacity)))
 
 
 def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> Outlook:

@@ -169,9 +169,11 @@ class _Shortcut(NamedTuple):
 
 def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[_Shortcut]:
     """Return the shortcuts to the most sold tickets and donations, if there are several."""
+    item_counts = {ticket_type.key: ticket_type.admits or 1 for ticket_type in event.ticket_types}
     shortcuts = []
     for keys, title in ticket_type_filters(visitor, event).items():
-        sold = sum(row.taken for row in totals.tickets if row.ticket_type in keys.split(","))
+        taken = [row for row in totals.tickets if row.ticket_type in keys.split(",")]
+        sold = sum(row.taken // item_counts[row.ticket_type] for row in taken)
         shortcuts.append(_Shortcut(title, sold, {"status": "confirmed,held", "category": keys}))
     if len(shortcuts) <= 1:
         return []
@@ -187,7 +189,7 @@ def shortcuts_of(
 ) -> Iterator[Link]:
     """Yield links for the common filters that have matches.
 
-    "Going", "everybody", the waitlist and ticket types count tickets, and the other filters count orders.
+    "Going", "everybody" and the waitlist count people, ticket types count tickets, and the others orders.
     `selection` is None on the page of applications and invitations, which shows the same links.
     """
     words = visitor.text["shortcuts"]

@@ -123,7 +123,7 @@ async def _application_alert(visitor: Visitor, order: Order) -> Alert:
         words["approve" if outlook == "seats" else "approve_waitlist"], post={"action": "approve"}
     )
     actions = [] if outlook == "full" else [approve]
-    free_seats_text = seats_left(visitor, order.event, availability)
+    free_seats_text = seats_left(visitor, availability)
     if order.registration.status == "declined":
         return Alert(words["still_approvable"], free_seats_text, actions, "plain")
     return Alert(

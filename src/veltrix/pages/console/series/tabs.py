@@ -14,9 +14,9 @@ from urllib.parse import urlencode
 
 from veltrix.domain import limits
 from veltrix.features.registrations.lists import RegistrationPage
-from veltrix.features.registrations.summaries import EventSummary, PaymentTotals
+from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.passes.sales import PassSaleOut
-from veltrix.features.series.revenue import SeriesSum, SeriesSums
+from veltrix.features.series.revenue import SeriesSums
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.requests import HttpResponse, Sendable
@@ -151,37 +151,23 @@ class SeriesTabs(PageGroup):
         )
         computes_totals = first_page.next_cursor is None or "money" in visitor.query
         pass_sale = await api.read(PassSaleOut, f"{whole_series.api_path}/cards")
-        pass_sums = None
+        pass_summary = None
         if pass_sale.event:
-            pass_sums = (await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary")).payments
+            pass_summary = await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary")
         sums = None
         if computes_totals:
-            sums = (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items
-            if pass_sums:
-                sums = _with_passes(sums, pass_sums)
+            sums = (await api.read(SeriesSums, f"{whole_series.api_path}/money")).figures
         return visitor.page(
             "series_money.html",
             sums=sums,
             sale=pass_sale,
-            pass_sums=pass_sums,
+            pass_summary=pass_summary,
             rows=[
                 _date_row(visitor, whole_series, occurrence)
                 for occurrence in whole_series.upcoming
                 if occurrence.taken
             ][:_ROWS],
         )
-
-
-def _with_passes(sums: list[SeriesSum], passes: PaymentTotals) -> list[SeriesSum]:
-    """Add the money for passes, which the API reports separately, to the totals of the occurrences."""
-    by_currency = {total.currency: total for total in sums}
-    total = by_currency.setdefault(passes.currency, SeriesSum(passes.currency))
-    total.paid_minor += passes.paid_minor
-    total.due_minor += passes.due_minor
-    total.refund_minor += passes.refund_minor
-    total.undecided_minor += passes.undecided_minor
-    total.returned_minor += passes.returned_minor
-    return list(by_currency.values())
 
 
 def _is_past(whole_series: WholeSeries, query: dict[str, str]) -> bool:

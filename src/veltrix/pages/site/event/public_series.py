@@ -11,7 +11,6 @@ import msgspec
 
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import SERIES, is_id
-from veltrix.features.series.occupancy import occupancy_of
 from veltrix.features.series.occurrence_generator import public_occurrences
 from veltrix.features.series.records import Series
 from veltrix.foundation.commands.settings import LiveSettings
@@ -153,7 +152,7 @@ class PublicSeriesOperations:
             view.event.status,
             event.planned_start,
             event.planned_end,
-            occupancy_of(view).free,
+            view.places.left,
             f"{base_url}/e/{event.id}",
         )
 

@@ -22,7 +22,6 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.passes import NO_DATES_LEFT, DateShortage, last_valid_day
-from veltrix.features.series.occupancy import occupancy_of, places_left
 from veltrix.features.series.occurrence_generator import (
     active_occurrences,
     public_occurrences,
@@ -341,7 +340,7 @@ class SeriesPages:
         return [
             view
             for view in views
-            if view is not None and view.event.status is EventStatus.OPEN and occupancy_of(view).free
+            if view is not None and view.event.status is EventStatus.OPEN and view.places.left
         ]
 
     async def course_occurrences(self, bookable: Sequence[EventView]) -> list[EventView] | None:
@@ -379,7 +378,7 @@ class SeriesPages:
                 view
                 and view.event.status in _PUBLIC_STATUSES
                 and not occurrence.left_out
-                and not occupancy_of(view).free
+                and not view.places.left
             ):
                 state = "full"
         return state
@@ -430,7 +429,7 @@ class SeriesPages:
         for occurrence in occurrences[:_SEARCHED_MAX]:
             view = await self._load_event(occurrence)
             if view is not None and view.event.status in _PUBLIC_STATUSES:
-                is_free = occupancy_of(view).free and not _is_too_late_to_pay(view.event.spec, now_ms)
+                is_free = view.places.left and not _is_too_late_to_pay(view.event.spec, now_ms)
                 if is_free or not only_free:
                     available.append(view)
                 else:
@@ -479,7 +478,7 @@ class SeriesPages:
         bookable = not page_view.closed and not page_view.waits
         note = page_view.closed or page_view.opens or words["series_waitlist"]
         if bookable and not page_view.opens:
-            note = words["series_left"].format(count=places_left(view))
+            note = words["series_left"].format(count=view.places.bookable)
         if bookable and not course_state and _is_too_late_to_pay(spec, now_ms):
             note = words["transfers_ended"]
             bookable = False

@@ -32,7 +32,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.values import replace
 from veltrix.features.series.bookings.operations import BookingBody, DateIn
-from veltrix.features.series.occupancy import free_seats_for, occupancy_of, places_left
+from veltrix.features.series.occupancy import free_seats_for
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.formats.texts import texts
@@ -170,7 +170,7 @@ class Basket(Checkout):
         # Count the tickets by their type's last price step, so that all steps of a type count together.
         counts = Counter(price_steps(self._spec, step, self._code)[-1].key for step in tickets)
         for key, count in counts.items():
-            total_free = occupancy_of(date.view).free
+            total_free = date.view.places.left
             free = min(free_seats_for(date.view, key), total_free)
             if free < count or total_free < len(tickets):
                 return str(
@@ -324,7 +324,7 @@ class Basket(Checkout):
             DATE_PREFIX + page.id,
             format_start(view.event, self._fmt),
             text,
-            places_left(view),
+            view.places.bookable,
             is_chosen,
         )
 

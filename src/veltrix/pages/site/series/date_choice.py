@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.series.occupancy import places_left
 from veltrix.features.series.rebooking.offers import Rebookings, entry_times, has_room_for
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.foundation.web.requests import HttpRequest
@@ -81,7 +80,7 @@ def _offered(view: EventView, registration: Registration, fmt: Formatter) -> Off
     title_and_venue = " · ".join(text.best(fmt.language) for text in (spec.title, spec.venue) if text)
     has_slots = any(ticket.slot for ticket in registration.tickets())
     when = fmt.day(*start, weekday=True) if has_slots else fmt.when(*start)
-    return OfferedDate(view.event.id, when, fmt.time(*start), places_left(view), title_and_venue)
+    return OfferedDate(view.event.id, when, fmt.time(*start), view.places.bookable, title_and_venue)
 
 
 def _slot_groups(view: EventView, registration: Registration, fmt: Formatter) -> list[SlotGroup]:

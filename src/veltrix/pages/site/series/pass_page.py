@@ -38,7 +38,7 @@ from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.booked_occurrences import is_same_person
-from veltrix.features.series.occupancy import free_seats_for, places_left
+from veltrix.features.series.occupancy import free_seats_for
 from veltrix.features.series.occurrence_generator import active_occurrences, upcoming_occurrences
 from veltrix.features.series.passes.gifts import holds_pass
 from veltrix.features.series.passes.operations import BEGIN_EARLY_QUESTION, PassOperations
@@ -434,7 +434,7 @@ def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> Booka
     spec = view.event.spec
     start = spec.starts_ms(), spec.time_zone
     when = fmt.day(*start, weekday=True) if type_key in spec.timed_ticket_types else fmt.when(*start)
-    return BookableOccurrence(view.event.id, when, min(free_seats_for(view, type_key), places_left(view)))
+    return BookableOccurrence(view.event.id, when, min(free_seats_for(view, type_key), view.places.bookable))
 
 
 def _offers_withdrawal(event: Event, visit_pass: Registration, now_ms: int) -> bool:

@@ -118,7 +118,7 @@ def all_handlers(
         *_registrations(base, features),
         *_manual_payments(base, features),
         JournalOperations(base.ports.queries, base.event_cache, base.journal, base.stores.restores),
-        FinanceOperations(base.ports, base.signer, base.event_cache, base.journal),
+        FinanceOperations(base.ports, base.signer, base.event_cache, base.journal, base.orders),
         *_lists(base, features),
         features.answer_files.uploads,
         features.answer_files.downloads,

@@ -234,7 +234,9 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(e
         mail_count = len(mails(platform))
         series = (await platform.organizer.get(f"/v1/events/{payments.event}")).json()["series"]
         page = await member.open(f"/console/series/{series}/money")
-        assert main_text(page).endswith(f"Of which undecided €{75 - euros_before}")
+        assert main_text(page).endswith(f"To refund €{euros_late} = Received €100")
+        (sums,) = (await platform.organizer.get(f"/v1/series/{series}/money")).json()["items"]
+        assert sums["undecided_minor"] == (75 - euros_before) * 100
         page = await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
         assert "for all dates" in page
         assert keepable_amount(page) == f"{75 - euros_before}.00"

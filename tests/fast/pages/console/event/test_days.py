@@ -241,7 +241,7 @@ async def test_payments_page_separates_decided_and_undecided_refunds():
         await platform.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
         await platform.organizer.post(f"{path}/cancel", json={})
         page = normalize_text(await ada.open(f"/console/events/{event}/payments"))
-        assert "To refund or decide</dt> <dd> <strong>€180</strong> Including €157.50 undecided" in page
+        assert "To refund</dt> <dd> <strong>€180</strong> Including €157.50 undecided" in page
 
 
 async def test_add_guest_page_of_full_event_warns_and_links_to_capacity():

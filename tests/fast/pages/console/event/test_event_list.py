@@ -1,7 +1,6 @@
 """Tests of the event list on the console's start page: search, filters, sale status and sales figures.
 
-`sale_of` returns an event's sale status and the planned opening time, or 0. `occupancy_of` returns (seats
-taken, capacity) from the event's pools, the capacities that ticket types share.
+`sale_of` returns an event's sale status and the planned opening time, or 0.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -11,8 +10,7 @@ from tests.support.console.browsing import running_console
 from tests.support.platform import order_body
 from tests.support.series.series import create_weekly_series
 from veltrix.foundation.schemas.events import WindowOut
-from veltrix.foundation.schemas.seat_counts import PoolSeats
-from veltrix.pages.console.common.sale_status import occupancy_of, sale_of
+from veltrix.pages.console.common.sale_status import sale_of
 
 NOW = datetime(2031, 3, 1, 12, tzinfo=UTC)
 NOW_MS = round(NOW.timestamp() * 1000)
@@ -105,21 +103,3 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
     ]
     assert sale(windows=planned, ticket_types=later) == ("planned", NOW_MS + 5 * 3_600_000)
     assert sale(windows=[WindowOut(opens_at=None, closes_at=hours_from_now(-1))]) == ("over", 0)
-
-
-def test_capacity_counts_each_seat_once():
-    """A pool shared by all ticket types gives the total. Otherwise the pools are added up."""
-    pools = [
-        PoolSeats("all", capacity=100, taken=5, free=95),
-        PoolSeats("vip", capacity=10, taken=2, free=8),
-        PoolSeats("dinner", capacity=30, taken=3, free=27),
-    ]
-
-    def occupancy(*ticket_types):
-        return occupancy_of(SimpleNamespace(ticket_types=ticket_types), SimpleNamespace(pools=pools))
-
-    assert occupancy(stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["all", "vip"])) == (5, 100)
-    assert occupancy(stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["vip"])) == (7, 110)
-    assert occupancy(
-        stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["dinner"], is_for_people=False)
-    ) == (5, 100)

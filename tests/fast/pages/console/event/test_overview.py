@@ -40,7 +40,7 @@ async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
             await platform.register(event, order_body(name))
         ada = await sign_in()
         text = page_text(await ada.open(f"/console/events/{event}"))
-        for expected in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
+        for expected in ("Tickets 2 of 3 · 2 since yesterday", "Sales €20 Due €20 2 orders"):
             assert expected in text
         assert "Needs you" not in text
         text = await ada.open(f"/console/events/{event}/people?payment=due")
@@ -68,7 +68,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
         counted.set()
         monkeypatch.setattr(overview, "_SUMMARY_TIMEOUT_S", 60)
         text = await ada.open(f"/console/events/{event}")
-        assert "still being counted" not in text and "Still owed" in text
+        assert "still being counted" not in text and "<dt>Due</dt>" in text
 
 
 async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
@@ -117,7 +117,7 @@ async def test_the_live_view_has_the_numbers_of_the_api():
         event = await platform.open_event(**PAID_EVENT)
         await platform.register(event, order_body("Ada"))
         text = page_text(await (await sign_in()).open(f"/console/events/{event}/live"))
-        assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
+        assert "Places 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
         assert (await platform.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
         assert "in_line" not in (await platform.public.get(f"/v1/events/{event}/seats")).json()
 

@@ -124,21 +124,21 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
         april = f"{PAGE}?month=2026-04"
         page = await owner.open(april)
         assert figures(page) == {
-            "Received": "€30",
+            "Payments": "€30",
             "Refunded": "€0",
-            "Still owed": "€25",
-            "To refund or decide": "€5",
+            "Due or reserved": "€25",
+            "To refund": "€5",
         }
         assert re.search(r">Ada<.*Bank transfer.*Spring.*€30\.00", page, re.DOTALL)
         for href in (f"/console/events/{ada['event']}/payments", "/console/invoices", f"{PAGE}/books"):
             assert f'href="{href}"' in page
         page = await owner.open(f"{PAGE}?month=2026-05")
-        assert figures(page)["Received"] == "€0"
-        assert figures(page)["Still owed"] == "€25"
+        assert figures(page)["Payments"] == "€0"
+        assert figures(page)["Due or reserved"] == "€25"
         assert ">Ada<" not in page
         assert re.search(r"Spring.*€5\.00.*Autumn.*€25\.00", await owner.open(f"{PAGE}/open"), re.DOTALL)
         page = await (await sign_in(Role.VIEWER, events=(bob["event"],))).open(april)
-        assert figures(page)["Received"] == "€0"
+        assert figures(page)["Payments"] == "€0"
         assert ">Ada<" not in page
         assert "/console/invoices" not in page
 
@@ -171,7 +171,7 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
             await refund_client.pay(order, paid_minor)
             await refund_client.cancel(order)
             page = await owner.open(f"/console/events/{refund_client.event}/payments")
-            assert figures(page).get("To refund or decide") == total
+            assert figures(page).get("To refund") == total
             assert ("Including €50 undecided" in page) == mentions_undecided
 
 

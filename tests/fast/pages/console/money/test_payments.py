@@ -555,7 +555,7 @@ async def test_refunds_are_paid_with_bank_transfer_file():
 
 
 async def test_the_sums_and_the_list_of_payments_agree():
-    """Revenue is money received minus refunds, on the payments page and on the overview."""
+    """Sales are net of refunds, on the payments page and on the overview."""
     async with running_console() as (platform, _, sign_in):
         payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, payments.event, "Ada")
@@ -565,11 +565,11 @@ async def test_the_sums_and_the_list_of_payments_agree():
             assert paid.status_code == 200
         owner = await sign_in()
         text = await owner.open(f"/console/events/{payments.event}/payments")
-        assert (figures(text)["Received"], figures(text)["Refunded"]) == ("€51", "€25.50")
+        assert (figures(text)["Payments"], figures(text)["Refunded"]) == ("€51", "€25.50")
         assert "recorded by hand" in text
         assert re.findall(r'<td class="at-end number">([^<]+)<', text) == ["\N{MINUS SIGN}€25.50", "€51.00"]
         assert re.search(
-            r"Revenue</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{payments.event}")
+            r"Sales</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{payments.event}")
         )
         text = await owner.open(f"/console/events/{payments.event}/people/{ada['id']}")
         assert re.findall(r'<span class="number">([^<]+)<', text)[-5:-2] == [
@@ -742,7 +742,7 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
             path = f"/v1/events/{event}/export?format=readable"
             book = CalamineWorkbook.from_filelike(io.BytesIO((await platform.organizer.get(path)).content))
             headings, row = book.get_sheet_by_index(0).to_python()
-            owed = ("Still owed", "Still owed", "€25 due", "Due", "to pay at the door")
+            owed = ("<dt>Due</dt>", "<dt>Due</dt>", "€25 due", "Due", "to pay at the door")
             return [words in page for words, page in zip(owed, pages, strict=True)], dict(
                 zip(headings, row, strict=True)
             )

@@ -83,13 +83,13 @@ async def test_more_than_was_paid_is_refused_at_the_field():
         assert "at most €268" in text
 
 
-async def test_overview_revenue_deducts_refunds():
+async def test_overview_sales_deduct_refunds():
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         _, console_path = await create_paid_order(platform, member)
         await member.send(REFUND_FORM | {"cost_less": "1", "refund_for": "1"}, console_path)
         # €268 paid, less the €50 refund.
-        assert figures(await member.open(console_path.partition("/people")[0]))["Revenue"] == "€218"
+        assert figures(await member.open(console_path.partition("/people")[0]))["Sales"] == "€218"
 
 
 async def test_error_title_ends_with_period_before_its_detail():
