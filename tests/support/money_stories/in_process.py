@@ -5,8 +5,8 @@ Time is virtual, so waiting costs nothing and a seed always gives the same story
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
@@ -16,13 +16,14 @@ from typing import TypeVar
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.clock import wall_clock
+from tests.support.console.browsing import Browser, signed_in
 from tests.support.invoices.full_replay import books_differences
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.harness import NoPoster
 from tests.support.order_rows import platform_row_differences
 from tests.support.platform import Platform, fast_settings
 from tests.support.storage import reloading_decider
-from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox
+from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.domain import limits
@@ -31,6 +32,7 @@ from veltrix.foundation.jobs import due_times
 from veltrix.foundation.records.fact_reader import REACTION_CURSOR_S
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.ports.log import Appended, Record
+from veltrix.ports.registration import ConsolePorts
 from veltrix.services.notification.config import NotificationConfig
 from veltrix.services.notification.service import NotificationService
 from veltrix.services.notification.stores import NotificationStores
@@ -108,12 +110,14 @@ class InProcessTransport:
         self._duplicate_refunds = 0
         provider = adapter(self.provider.url)
         provider._http._transport.send = self.provider.send
+        self._members = MemoryMembers()
         self._platform = platform = Platform(
             fast_settings(base_url=BASE_URL),
             clock=clock,
             losses=loop.defects,
             entropy=SeededEntropy(seed),
             log=MemoryLog(PARTITIONS, clock=clock),
+            console=ConsolePorts(self._members, None),
             payment_providers={double.name: provider},
         )
         if fault is Fault.NO_FEED:
@@ -228,6 +232,14 @@ class InProcessTransport:
         mails = self._mailbox.tries[self._mails_read :]
         self._mails_read += len(mails)
         return [(mail.recipient, mail.content) for mail in mails]
+
+    @asynccontextmanager
+    async def console(self) -> AsyncIterator[Browser]:
+        """Yield the browser of a member who is removed afterwards, and so gets no mail about tasks."""
+        browser = await signed_in(self._platform, self._members, organizer=self.organizer)
+        yield browser
+        for member in await self._members.members(self.organizer):
+            await self._members.remove(member.id)
 
     async def row_differences(self) -> list[str]:
         return await platform_row_differences(self._platform, self.organizer)

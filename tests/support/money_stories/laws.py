@@ -72,6 +72,7 @@ class Law(StrEnum):
     DISPUTES = "a chargeback is booked as the provider has it, and never refunded"
     BALANCE = "the provider's balance equals the books'"
     REPLAY = "the books equal a replay of the whole journal"
+    FIGURES = "each figure is the story's own count, wherever it is shown"
     ROWS = "the stored order rows equal rows that are rebuilt from nothing"
 
 
@@ -214,6 +215,17 @@ def journal_agrees_with_the_world(player: Player) -> Violations:
     offline = [entry for entry in snapshot.entries(*world.people) if entry["source"] != "provider"]
     in_files = sum(file.amount_minor for file in world.refund_files)
     yield from _compare("open refund files", "the organizer", _sending(offline), in_files)
+
+
+def recorded_money(player: Player) -> int:
+    """Return the money that the organizer really has, as far as Veltrix can have assigned it to orders."""
+    world = player.world
+    kept = sum(
+        world.kept_for(purchase) + _refunded_by_open_files(world, purchase) for purchase in world.purchases
+    )
+    charged_back = sum(map(world.charged_back, world.card_payments(*world.people)))
+    unmatched = _unmatched_transfers(player.snapshot, *world.people)
+    return kept + world.waiting_for_balance(*world.people) - charged_back - unmatched
 
 
 def _received(entries: Iterable[Json]) -> int:

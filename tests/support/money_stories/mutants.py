@@ -47,6 +47,12 @@ class MoneyMutant:
 
 MUTANTS = (
     MoneyMutant(
+        "each member of a group counts as a ticket",
+        Law.FIGURES,
+        2003,
+        Patch("veltrix.domain.figures", "item.admits and not item.part_of and", "item.admits and"),
+    ),
+    MoneyMutant(
         "no ticket counts as used",
         Law.USED,
         2003,

@@ -26,6 +26,7 @@ from tests.support.money_stories import (
     ticket_steps,
     venue_steps,
 )
+from tests.support.money_stories.figures import figures_equal_the_count
 from tests.support.money_stories.in_process import InProcessTransport
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import (
@@ -267,7 +268,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
             await play_step(player, story, action, choose)
             if story.violations:
                 return story
-        unsettled_books = await _books_violations(transport)
+        unsettled_books = await _books_violations(transport) + await figures_equal_the_count(player)
         player.narrate("-- The organizer settles everything.")
         await money_steps.settle_everything(player, keep=seed % 2 == 0)
         story.violations = await _check(player)
@@ -278,6 +279,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
                 for difference in await transport.row_differences()
             ]
         story.violations += unsettled_books + await _books_violations(transport)
+        story.violations += await figures_equal_the_count(player)
     except UnreadableError as error:
         story.violations.append(Violation(Law.READABLE, "a key is lost", str(error)))
     except ServerError as error:

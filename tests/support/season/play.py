@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from tests.support.season.client import Client
 from tests.support.season.faults import FAULTS, Fault, Moment
+from tests.support.season.figures import check_figures
 from tests.support.season.law import BrokenLaw, Figures, Work
 from tests.support.season.programme import SEASON, Entry, step_time
 from tests.support.season.timekeeper import DAY_S, HOUR_S
@@ -109,6 +110,7 @@ async def _play_programme(season: Season, programme: Sequence[Entry]) -> list[st
         await season.timekeeper.sleep_until(step_time(entry.opening_day))
         try:
             await entry.script(sale, entry.event_day)
+            await check_figures(sale)
         except BrokenLaw as broken:
             violations.extend(f"{season.now_s():.0f} s, {slug}: {line}" for line in str(broken).splitlines())
 

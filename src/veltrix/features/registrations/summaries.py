@@ -29,7 +29,6 @@ from veltrix.ports.system import Clock
 _SUSPICIOUS_GROUPS_SHOWN: Final = 20
 
 
-
 class TicketTotals(msgspec.Struct):
     """Tickets or add-ons of a category: with a seat, on the waitlist, and checked in. `registrations`: the
     number of active registrations that have one."""
@@ -215,5 +214,3 @@ class SummaryOperations:
         if event.spec.draw is not None:
             summary.draw = DrawTotals(counters.has_entries, counts["entered"])
         return summary
-
-
