@@ -55,11 +55,13 @@ def _count(player: Player, event: Event) -> Counter[str]:
         if order.event is not event:
             continue
         count["taken"] += len(order.tickets)
+        if "seats" not in player.setup.venue:  # otherwise add-ons have a pool of their own
+            count["taken"] += sum("addon_to" in item for item in order.active_items)
         people = order.tickets if order.data["status"] == "confirmed" else []
         if event.cancelled:
             used = {item.get("part_of", item["number"]) for item in people if item.get("checked_in_at")}
             people = [item for item in people if item.get("part_of", item["number"]) in used]
-        if "visit" not in order.data:
+        if "booked_with" not in order.data:
             count["tickets"] += sum("part_of" not in item for item in people)
         count["people"] += sum(item["category"] != player.pass_ticket_type for item in people)
         count.update(_money_of(player.snapshot, order))

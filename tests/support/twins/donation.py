@@ -56,7 +56,7 @@ _TICKET_NUMBER = re.compile(
     r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot)\.|/cancel)\d+"
     r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
-_AMOUNT_FIELD = re.compile(r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed")
+_AMOUNT_FIELD = re.compile(r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due")
 _TICKET_NUMBER_FIELDS = ("number", "seat", "addon_to", "part_of", "group")
 """A donation has a ticket number, so the numbers of later tickets are ids that differ."""
 
@@ -247,6 +247,7 @@ MAY_DIFFER = (
         r".*/summary\b.*",
         r"body\.(registrations\.confirmed|hours\[\](\.registrations)?)",
     ),
+    ExpectedChange("Donations are extras.", field=r".*\bfigures(\.EUR)?\.(reserved_)?extras"),
     ExpectedChange("A provider's fee grows with the payment.", r".*[/-]payments\b.*", r".*\.fee_minor"),
     ExpectedChange("Donors' orders have facts.", field=r"body\.(resume_cursor|after|Recent deliveries\[\])"),
     ExpectedChange(

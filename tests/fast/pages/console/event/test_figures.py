@@ -3,7 +3,8 @@
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
-from tests.support.invoices.business import post_payment, workbook_rows
+from tests.support.invoices.business import export_accounting, post_payment
+from tests.support.money_stories.snapshot import Books
 from tests.support.platform import order_body
 from tests.support.site.order_page import main_text
 from veltrix.domain import limits
@@ -14,7 +15,6 @@ GIFT = {"key": "gift", "title": "Gift", "price": {"amount_minor": 2500}, "admits
 GALA = {
     "pools": [{"key": "room", "capacity": 40}],
     "categories": [STANDARD, TABLE, GIFT],
-    "seats_per_registration": 10,
     "payment": {"at_door": True, "transfer": {"account_holder": "Acme", "iban": "DE02120300000000202051"}},
 }
 
@@ -34,10 +34,9 @@ async def read(platform, path):
 
 
 async def owed_in_books(platform, month):
-    for headings, *rows in await workbook_rows(platform, month):
-        if headings[-1] == "To refund, or undecided":
-            return sum(row[-1] for row in rows)
-    raise AssertionError("the books have no sheet of what is owed")
+    job = await export_accounting(platform, month, files=False)
+    books = Books(job, (await platform.organizer.get(f"/v1/jobs/{job['id']}/file")).content)
+    return sum(row[-1] for row in books.sheet("Owed at month end"))
 
 
 async def test_sales_leave_out_reservations_and_money_to_refund():
@@ -65,7 +64,7 @@ async def test_a_table_is_one_ticket_and_four_people():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**GALA)
         for name in ("Ada", "Bob", "Cleo", "Dan"):
-            last = await order(platform, event, name, *["table"] * 4, method="at_door")
+            last = await order(platform, event, name, "table", method="at_door")
         await platform.organizer.post(f"/v1/registrations/{last}/cancel")
         owner, path = await sign_in(), f"/console/events/{event}"
         assert "Table €100 3 " in main_text(await owner.open(path))

@@ -95,6 +95,13 @@ async def test_a_changed_form_replaces_the_unpaid_order(change, overrides):
         assert await statuses(platform, event) == ["cancelled", "held"]
 
 
+async def test_a_replaced_order_is_no_cancellation():
+    async with unpaid_order() as (platform, event, form, _):
+        await submit_order(platform, event, form | {"name": "Ada King"})
+        row, *_ = (await platform.organizer.get(f"/v1/events/{event}/report")).json()["tickets"]
+        assert (row["places"], row["returned"], row["cancelled"]) == (2, 0, 0)
+
+
 async def test_resubmitting_the_original_form_creates_a_new_order():
     async with unpaid_order() as (platform, event, form, payment_path):
         await submit_order(platform, event, form | {"name": "Ada King"})
