@@ -19,14 +19,19 @@ class PoolSeats(msgspec.Struct):
     free: int
 
 
-class PlacesOut(msgspec.Struct):
-    """An event's places for people, without add-ons. A cancelled slot has none. If every ticket needs a
-    private slot, `private_slots` counts those."""
+class PlaceCounts(msgspec.Struct):
+    """How many places there are, and how many of them are taken and left."""
 
     capacity: int
     taken: int
     left: int
-    private_slots: PlacesOut | None
+
+
+class PlacesOut(PlaceCounts):
+    """An event's places for people, without add-ons. A cancelled slot has none. If every ticket needs a
+    private slot, `private_slots` counts those."""
+
+    private_slots: PlaceCounts | None
 
 
 class AsOf(msgspec.Struct):
@@ -53,7 +58,8 @@ class Seats(msgspec.Struct):
 
 
 def places_out(places: Places) -> PlacesOut:
-    private_slots = places_out(places.private_slots) if places.private_slots else None
+    slots = places.private_slots
+    private_slots = PlaceCounts(slots.capacity, slots.taken, slots.left) if slots else None
     return PlacesOut(places.capacity, places.taken, places.left, private_slots)
 
 

@@ -34,7 +34,7 @@ from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.payment_methods import TextOut
-from veltrix.foundation.schemas.seat_counts import PlacesOut, Seats
+from veltrix.foundation.schemas.seat_counts import PlaceCounts, PlacesOut, Seats
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.event_days import schedule_of
 from veltrix.pages.console.common.events import is_paid, text_of
@@ -82,7 +82,7 @@ class EventListCard:
     title: str
     status: Badge
     when: str
-    places: PlacesOut | None
+    places: PlaceCounts | None
     """The occupancy of the event, or of a series' next occurrence."""
     figure: str
     """The text beside the places: the sales, the waitlist length or the number of occurrences."""
@@ -233,12 +233,12 @@ def _event_card(visitor: Visitor, event: EventOut, places: PlacesOut, figure: st
     )
 
 
-def _places_at(date: SeriesDateOut) -> PlacesOut:
+def _places_at(date: SeriesDateOut) -> PlaceCounts:
     """Return the places of a date, or its private slots if every ticket needs one."""
     if date.exclusive_slots:
         booked = date.booked_slots or 0
-        return PlacesOut(date.exclusive_slots, booked, date.exclusive_slots - booked, None)
-    return PlacesOut(date.capacity, date.taken, date.free, None)
+        return PlaceCounts(date.exclusive_slots, booked, date.exclusive_slots - booked)
+    return PlaceCounts(date.capacity, date.taken, date.free)
 
 
 async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:

@@ -34,8 +34,7 @@ async def read(platform, path):
 
 
 async def owed_in_books(platform, month):
-    job = await export_accounting(platform, month, files=False)
-    books = Books(job, (await platform.organizer.get(f"/v1/jobs/{job['id']}/file")).content)
+    books = Books({}, await export_accounting(platform, month, files=False))
     return sum(row[-1] for row in books.sheet("Owed at month end"))
 
 
