@@ -555,7 +555,7 @@ async def test_refunds_are_paid_with_bank_transfer_file():
 
 
 async def test_the_sums_and_the_list_of_payments_agree():
-    """Sales are net of refunds, on the payments page and on the overview."""
+    """What was received is net of refunds, and an overpayment is no sale."""
     async with running_console() as (platform, _, sign_in):
         payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, payments.event, "Ada")
@@ -568,9 +568,8 @@ async def test_the_sums_and_the_list_of_payments_agree():
         assert (figures(text)["Payments"], figures(text)["Refunded"]) == ("€51", "€25.50")
         assert "recorded by hand" in text
         assert re.findall(r'<td class="at-end number">([^<]+)<', text) == ["\N{MINUS SIGN}€25.50", "€51.00"]
-        assert re.search(
-            r"Sales</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{payments.event}")
-        )
+        assert '= Received <b class="number">€25.50<' in text
+        assert figures(await owner.open(f"/console/events/{payments.event}"))["Sales"] == "€25"
         text = await owner.open(f"/console/events/{payments.event}/people/{ada['id']}")
         assert re.findall(r'<span class="number">([^<]+)<', text)[-5:-2] == [
             "€25.00",
