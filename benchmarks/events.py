@@ -48,6 +48,10 @@ def import_lines(people: range) -> bytes:
     return "\n".join(map(_row, people)).encode()
 
 
+def guest(number: int) -> dict[str, str]:
+    """Return the contact of the person with this number."""
+    return {"name": f"Guest {number} {_SURNAMES[number % 8]}", "email": f"g{number}@example.org"}
+
+
 def _row(number: int) -> str:
-    contact = {"name": f"Guest {number} {_SURNAMES[number % 8]}", "email": f"g{number}@example.org"}
-    return json.dumps({"contact": contact, "seats": [{"category": "std"}]})
+    return json.dumps({"contact": guest(number), "seats": [{"category": "std"}]})

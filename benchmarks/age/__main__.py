@@ -6,19 +6,14 @@ the CPU time of the server and its database, including background work during a 
 
 import argparse
 import asyncio
-import json
 import shutil
 import sys
 from collections.abc import AsyncIterator
 from contextlib import closing
-from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
-from urllib.parse import urlsplit
-from uuid import uuid4
 
-import httpx
 import psutil
 from rich.box import SIMPLE_HEAD
 from rich.console import Console
@@ -30,80 +25,14 @@ from benchmarks.age.installations import (
     Cluster,
     Installation,
     OneMachine,
-    cpu_ms_by_thread,
-    run_command,
     settle,
     start_command,
 )
-from benchmarks.age.past import OLD, ORDERS, YOUNG, add_event, api_headers, build_past
+from benchmarks.age.owner import REPEATS, Owner
+from benchmarks.age.past import OLD, ORDERS, YOUNG, add_event, build_past
 
 Rows = AsyncIterator[tuple[str, str, str]]
-_REPEATS = 9
-_TIMEOUT_S = 600.0
 _AFTER_START_S = 5.0
-_COUNTS = """
-SELECT sum(calls), sum(rows) FROM public.pg_stat_statements WHERE userid = 'veltrix_registration'::regrole
-"""
-
-
-@dataclass
-class Owner:
-    """An organizer's owner, whose client has both an API key and a session."""
-
-    installation: Installation
-    http: httpx.AsyncClient
-
-    @classmethod
-    async def sign_in(cls, installation: Installation, organizer: str) -> "Owner":
-        options = ("--organizer", organizer, "--scope=write", "--scope=admin", "--json")
-        headers = api_headers(json.loads(run_command(installation, "key", "create", *options))["key"])
-        limits = httpx.Limits(max_keepalive_connections=0)  # the server restarts
-        http = httpx.AsyncClient(
-            base_url=installation.url, headers=headers, timeout=_TIMEOUT_S, limits=limits
-        )
-        member = {"name": "Owner", "email": f"{organizer}@example.org", "role": "owner"}
-        member_id = (await http.post("/v1/members", json=member)).raise_for_status().json()["member"]["id"]
-        link = (await http.post(f"/v1/members/{member_id}/links")).json()["url"]
-        form = {"content-type": "application/x-www-form-urlencoded", "origin": installation.url}
-        await http.post(urlsplit(link).path, content=b"", headers=form)
-        return cls(installation, http)
-
-    async def get(self, path: str) -> httpx.Response:
-        return (await self.http.get(self.installation.url + path)).raise_for_status()
-
-    async def cpu_ms(self, path: str) -> float:
-        """Return the server's CPU time for a request, which is repeated until its answer is complete."""
-        pids = self.installation.pids()
-        before = cpu_ms_by_thread(pids)
-        while '"complete":false' in (await self.get(path)).text:
-            pids = self.installation.pids()
-        return sum(used - before.get(thread, 0) for thread, used in cpu_ms_by_thread(pids).items())
-
-    async def repeated_ms(self, path: str) -> float:
-        return median([await self.cpu_ms(path) for _ in range(_REPEATS)])
-
-    async def first_and_repeated(self, path: str) -> str:
-        return f"{await self.cpu_ms(path):,.0f} ms, then {await self.repeated_ms(path):.0f} ms"
-
-    async def statements_and_rows(self, path: str) -> tuple[int, int]:
-        """Return PostgreSQL's lowest counts for several requests, which leaves out most background work."""
-        counts = []
-        for _ in range(_REPEATS):
-            before = await self.installation.query(_COUNTS)
-            await self.get(path)
-            after = await self.installation.query(_COUNTS)
-            counts.append((int(after[0] - before[0]), int(after[1] - before[1])))
-        return min(counts)
-
-    async def order_ms(self, event: str) -> float:
-        await asyncio.sleep(0.25)
-        order = {
-            "contact": {"name": "Buyer", "email": f"{uuid4()}@example.org"},
-            "seats": [{"category": "std"}],
-        }
-        path, key = f"/v1/events/{event}/registrations", {"idempotency-key": str(uuid4())}
-        response = await self.http.post(path, json=order, headers=key)
-        return response.raise_for_status().elapsed.total_seconds() * 1000
 
 
 async def restart(installation: Installation) -> None:
@@ -149,14 +78,14 @@ async def measure_past(installation: Installation, events: int, people: int) -> 
 
 
 async def sale_during_audit(owner: Owner, event: str) -> str:
-    before = [await owner.order_ms(event) for _ in range(2 * _REPEATS)]
+    before = [await owner.order_ms(event) for _ in range(2 * REPEATS)]
     during, peak_bytes = [], 0
     with start_command(owner.installation, *owner.installation.audit) as audit:
         while audit.poll() is None:
             peak_bytes = max(peak_bytes, psutil.Process(audit.pid).memory_info().rss)
             during.append(await owner.order_ms(event))
         assert not audit.returncode, audit.communicate()
-    alone = before + [await owner.order_ms(event) for _ in range(2 * _REPEATS)]
+    alone = before + [await owner.order_ms(event) for _ in range(2 * REPEATS)]
     return f"{median(alone):.0f} ms; {median(during):.0f} ms during an audit with {peak_bytes / 1e6:.0f} MB"
 
 

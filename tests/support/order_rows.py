@@ -2,11 +2,15 @@
 
 import re
 import sys
+from contextlib import contextmanager
+from unittest.mock import patch
 
 import msgspec
 
 from veltrix.adapters.memory import MemoryOrderRows
 from veltrix.adapters.system import SystemClock, SystemEntropy
+from veltrix.features.registrations.order_rows import writer
+from veltrix.features.registrations.order_rows.figures import order_row
 from veltrix.features.registrations.order_rows.reader import EventOrders, OrderRows
 from veltrix.features.registrations.order_rows.search_text import decrypt_texts, search_text
 from veltrix.features.registrations.order_rows.text_writer import write_text_page
@@ -80,3 +84,14 @@ async def platform_row_differences(platform, organizer: str = "acme") -> list[st
         *await row_differences(orders, ledger, platform.log.identity.partitions, organizer),
         *await text_differences(platform.order_rows, ledger, platform.vault, organizer),
     ]
+
+
+@contextmanager
+def rows_of_an_earlier_release():
+    """Make every writer store rows of format 1, which lack figures and sales, and no outlines of events."""
+
+    def older_row(*arguments):
+        return order_row(*arguments)._replace(format=1, figures={}, sale=None)
+
+    with patch.object(writer, "order_row", older_row), patch.object(writer, "outline_of", lambda _: None):
+        yield

@@ -567,6 +567,11 @@ RETRY_OUTAGE_MAX_S: Final = 20.0  # so that work resumes soon after an outage
 RETRY_MAX_S: Final = 300.0  # after other failures
 STALLED_AFTER_S: Final = 120  # then organizers see work that is overdue or failing
 
+# -- reports across events -----------------------------------------------------------------------
+REPORT_YEARS_MAX: Final = 30
+REPORT_ROWS_MAX: Final = 2_000  # events or ticket types; the smallest are added up in one more row
+REPORT_REFERRALS_MAX: Final = 100  # likewise; anybody can invent a referral
+
 # -- readers of facts ----------------------------------------------------------------------------
 READER_RETRY_MAX_S: Final = 30.0
 READER_PAGE_FACTS: Final = 200  # between two writes of the cursor

@@ -18,6 +18,7 @@ import msgspec
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.values import replace
 from veltrix.ports.journal import Cursor
+from veltrix.ports.sales import EventOutline, Sale, SalesRows
 
 ROW_FORMAT: Final = 2
 """The format in which this release writes rows. Releases up to 1.2.0 write format 1.
@@ -109,6 +110,8 @@ class OrderRow(NamedTuple):
     movements: Sequence[Movement] = ()
     invoices: Collection[tuple[str, str]] = ()
     """The order and date of each invoice and credit note, without duplicates."""
+    sale: Sale | None = None
+    """None if the order adds nothing to reports."""
     format: int = ROW_FORMAT
 
 
@@ -177,6 +180,8 @@ class EventChanges:
     """The last erasure among these changes."""
     texts: Mapping[str, StoredText] = field(default_factory=dict)
     """The search texts of some or all of `rows`, by registration."""
+    outline: EventOutline | None = None
+    """None as an earlier release writes it: the event then has to be refilled."""
 
 
 class OrderRowWrites(Protocol):
@@ -209,7 +214,7 @@ class OlderRows(Protocol):
     """Finds the rows whose format is older than `ROW_FORMAT`. That is cheap if there are none."""
 
     async def events_to_refill(self, organizer: str | None, limit: int) -> list[str]:
-        """Return some events that have such rows, of one organizer or of all."""
+        """Return some events that have such rows or lack a current outline, of one organizer or of all."""
         ...
 
     async def rows_to_refill(self, event: str, limit: int) -> list[int]:
@@ -249,7 +254,7 @@ class InvoiceRows(Protocol):
         ...
 
 
-class OrderRowStore(OrderRowWrites, OlderRows, SearchTexts, InvoiceRows, Protocol):
+class OrderRowStore(OrderRowWrites, OlderRows, SearchTexts, InvoiceRows, SalesRows, Protocol):
     async def totals(self, event: str) -> dict[str, int]:
         """Return the positive sums of the rows' figures, at a cost independent of the number of rows."""
         ...

@@ -465,7 +465,7 @@ async def documents_and_payouts(walk):
     await walk.read("printBadge", query={"ticket": ticket})
     await walk.read("printCertificates", query={"checked_in": "false"})
     await walk.read("printBadges", "printAttendanceList", "printAnswers", "previewPrint", "downloadReport")
-    await walk.read("getQrCode", "exportRegistrations")
+    await walk.read("getQrCode", "exportRegistrations", "getSalesReport", "downloadSalesReport")
 
 
 ALL_SCENARIOS = (*SCENARIOS, queues_and_codes, documents_and_payouts)

@@ -37,6 +37,7 @@ SERIES_EXCEPTIONS = {
     "GET /console": _STANDALONE,
     "GET /console/events/{event}": _STANDALONE,
     "GET /console/events/{event}/plan": _STANDALONE,
+    "GET /console/reports": _STANDALONE,
     "GET /console/website": _STANDALONE,
     "GET /console/website/code/{offer}": _STANDALONE,
 }

@@ -39,6 +39,7 @@ Sighting = tuple[str, Mapping[str, int], Mapping[str, int]]
 async def figures_equal_the_count(player: Player) -> list[Violation]:
     counts = {event: _count(player, event) for event in player.events}
     sightings = [sighting async for sighting in _in_api(player, counts)]
+    sightings += [sighting async for sighting in _in_sales_report(player, counts)]
     if isinstance(player.transport, InProcessTransport):  # a cluster shows only its API
         sightings += [sighting async for sighting in _in_console(player, counts)]
     return [
@@ -129,6 +130,30 @@ async def _in_api(player: Player, counts: dict[Event, Counter[str]]) -> AsyncIte
     yield "the books", {"to_refund_minor": sum(round(row[-1] * 100) for row in owed)}, total
 
 
+async def _in_sales_report(player: Player, counts: dict[Event, Counter[str]]) -> AsyncIterator[Sighting]:
+    total, period = _total(counts.values(), ALL_FIGURES), _whole_period(player)
+    for date in ("sale", "event"):
+        (sales,) = (await player.read(f"/v1/sales-report?{period}&date={date}"))["currencies"]
+        postponed = [sales["postponed"]] if sales["postponed"] else []
+        yield f"Reports by date of {date}", _total([sales["total"], *postponed], ALL_FIGURES), total
+        for table in ("months", "events", "categories", "referrals"):
+            rows = [row["figures"] for row in sales[table]]
+            yield f"the {table} of Reports by date of {date}", _total(rows + postponed, ALL_FIGURES), total
+    for event, count in counts.items():
+        (sales,) = (await player.read(f"/v1/sales-report?{period}&event={event.id}"))["currencies"]
+        yield "Reports for one event", _total([sales["total"]], ALL_FIGURES), count
+    download = await player.request_ok("GET", f"/v1/sales-report-workbook?{period}")
+    workbook = CalamineWorkbook.from_filelike(io.BytesIO(download.content))
+    for sheet in workbook.sheet_names:
+        yield f"the sheet {sheet}", _column_sums(workbook.get_sheet_by_name(sheet).to_python()), total
+
+
+def _whole_period(player: Player) -> str:
+    """Return the query for a period that has all sales and all events."""
+    first_year, last_year = (int(player.months()[index][:4]) for index in (0, -1))
+    return f"from={first_year}-01-01&to={last_year + 1}-12-31"
+
+
 async def _in_console(player: Player, counts: dict[Event, Counter[str]]) -> AsyncIterator[Sighting]:
     total = _total(counts.values(), ALL_FIGURES)
     async with player.transport.console() as member:
@@ -137,6 +162,7 @@ async def _in_console(player: Player, counts: dict[Event, Counter[str]]) -> Asyn
                 page = await member.open(f"/console/events/{event.id}{tab}")
                 assert member.page.status_code == 200, page
                 yield f"the page {tab or '/overview'}", _on_page(page), count
+        yield "Reports", _on_page(await member.open(f"/console/reports?{_whole_period(player)}")), total
         yield "Finances", _on_page(await member.open("/console/finances")), total
         if series := await _series_of(player):
             yield "a series' page", _on_page(await member.open(f"/console/series/{series}/money")), total

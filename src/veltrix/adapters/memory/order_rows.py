@@ -7,7 +7,7 @@ returns False if the cursor is not the expected one. `ports/order_rows.py` docum
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
 
@@ -27,6 +27,7 @@ from veltrix.ports.order_rows import (
     count_duplicates,
     merged_movements,
 )
+from veltrix.ports.sales import PASSES, POSTPONED, EqualSales, EventOutline, Sale
 
 
 class MemoryOrderRows:
@@ -91,7 +92,9 @@ class MemoryOrderRows:
 
     async def events_to_refill(self, organizer: str | None, limit: int) -> list[str]:
         events = [event for event, stored in self._events.items() if organizer in (None, stored.organizer)]
-        return [event for event in events if self._older_seqs(event)][:limit]
+        return [event for event in events if self._older_seqs(event) or not self._events[event].outline][
+            :limit
+        ]
 
     async def rows_to_refill(self, event: str, limit: int) -> list[int]:
         return self._older_seqs(event)[:limit]
@@ -163,6 +166,33 @@ class MemoryOrderRows:
             for event, stored in sorted(self._events.items())
             if stored.organizer == organizer and stored.terms
         }
+
+    async def sales_by_sale_date(self, organizer: str, first_day: str, last_day: str) -> list[EqualSales]:
+        return self._sales(organizer, lambda _, sale: first_day <= sale.day <= last_day)
+
+    async def sales_by_event_date(self, organizer: str, first_day: str, last_day: str) -> list[EqualSales]:
+        def is_in_period(event_day: str, sale: Sale) -> bool:
+            day = sale.day if event_day == PASSES else event_day
+            return first_day <= day <= last_day
+
+        return self._sales(organizer, is_in_period)
+
+    async def postponed_sales(self, organizer: str) -> list[EqualSales]:
+        return self._sales(organizer, lambda event_day, _: event_day == POSTPONED)
+
+    async def outlines(self, events: Collection[str]) -> dict[str, EventOutline]:
+        stored = [self._events[event] for event in events if event in self._events]
+        return {change.event: change.outline for change in stored if change.outline}
+
+    def _sales(self, organizer: str, is_wanted: Callable[[str, Sale], bool]) -> list[EqualSales]:
+        """Return the sales that `is_wanted` accepts, given the day of their event."""
+        return [
+            EqualSales(event, row.sale.referral, row.sale.figures, orders=1)
+            for event, stored in self._events.items()
+            if stored.organizer == organizer and stored.outline
+            for row in self._rows[event].values()
+            if row.sale and is_wanted(stored.outline.day, row.sale)
+        ]
 
     async def close(self) -> None:
         self._closed = True

@@ -6,11 +6,11 @@ distinguishes different facts with the same number.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, TypeVar
 
-from veltrix.adapters.sql.tables import Run, Tables, row_placeholders
+from veltrix.adapters.sql.tables import Run, Tables, placeholders, row_placeholders
 from veltrix.ports.journal import Cursor
 
 T = TypeVar("T")
@@ -53,6 +53,14 @@ class DerivedStore:
 
     async def close(self) -> None:
         await self._tables.close()
+
+    async def _of_events(self, query: str, events: Collection[str]) -> list[Any]:
+        """Run a query with `IN {}` for these events, in chunks, and return all rows."""
+        return [
+            row
+            for chunk in chunks(list(events))
+            for row in await self._tables.read(query.format(placeholders(len(chunk))), *chunk)
+        ]
 
     async def _move_cursor(self, run: Run, partition: int, before: Cursor, after: Cursor) -> bool:
         """Set a partition's cursor to `after`. Return False if the stored cursor is not `before`."""

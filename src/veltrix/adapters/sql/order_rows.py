@@ -7,11 +7,12 @@ amounts that a row adds to its event's totals. `ports/order_rows.py` documents t
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Any, Final
+from typing import Final
 
 from msgspec import json
 
-from veltrix.adapters.sql.derived import DerivedStore, chunks, insert_rows
+from veltrix.adapters.sql.derived import chunks, insert_rows
+from veltrix.adapters.sql.sales_rows import SqlSalesRows, encode_figures
 from veltrix.adapters.sql.tables import Run, placeholders
 from veltrix.domain.values import replace
 from veltrix.ports.journal import Cursor
@@ -21,6 +22,7 @@ from veltrix.ports.order_rows import (
     EventTerms,
     Label,
     Movement,
+    OrderRow,
     RowsVersion,
     StoredText,
     TextRow,
@@ -28,10 +30,12 @@ from veltrix.ports.order_rows import (
 )
 
 _PUT_EVENTS: Final = """
-INSERT INTO registration.order_events AS stored (event, organizer, partition, seq, terms, erasure_seq)
+INSERT INTO registration.order_events AS stored
+    (event, organizer, partition, seq, terms, erasure_seq, day, outline, outline_seq)
 VALUES {}
 ON CONFLICT (event) DO UPDATE SET seq = excluded.seq, terms = excluded.terms,
-    erasure_seq = coalesce(excluded.erasure_seq, stored.erasure_seq)
+    erasure_seq = coalesce(excluded.erasure_seq, stored.erasure_seq),
+    day = excluded.day, outline = excluded.outline, outline_seq = excluded.outline_seq
 """
 # Adds `Label.OUTDATED` (1) to the rows of event $1 that have any of the labels $2.
 _OUTDATE: Final = """
@@ -40,9 +44,10 @@ UPDATE registration.order_rows SET labels = labels | 1 WHERE event = $1 AND (lab
 _DELETE_ROWS: Final = "DELETE FROM registration.order_rows WHERE registration IN {} RETURNING figures"
 _DELETE_MOVEMENTS: Final = "DELETE FROM registration.order_movements WHERE registration IN {}"
 _ADD_ROWS: Final = """
-INSERT INTO registration.order_rows
-    (event, registration, seq, arrival, labels, person, figures, search_text, format)
-VALUES {}
+INSERT INTO registration.order_rows (
+    event, registration, seq, arrival, labels, person, figures, search_text, format,
+    organizer, sold_day, referral, sale_figures
+) VALUES {}
 """
 _ADD_MOVEMENTS: Final = """
 INSERT INTO registration.order_movements
@@ -65,12 +70,16 @@ WHERE event IN (SELECT event FROM registration.order_rows WHERE (labels & 1) = 1
 """
 # The format is a literal, because a partial index cannot serve a parameter.
 _OLDER_ROWS: Final = f"FROM registration.order_rows AS orders WHERE format < {ROW_FORMAT}"
-_EVENTS_TO_REFILL: Final = f"SELECT DISTINCT event {_OLDER_ROWS} LIMIT $1"
-_ORGANIZERS_EVENTS_TO_REFILL: Final = f"""
-SELECT DISTINCT event {_OLDER_ROWS}
-    AND (SELECT organizer FROM registration.order_events WHERE event = orders.event) = $2
-LIMIT $1
-"""
+_OLDER_EVENTS: Final = "FROM registration.order_events WHERE outline_seq <> seq"
+_EVENTS_TO_REFILL: Final = (
+    f"SELECT DISTINCT event {_OLDER_ROWS} LIMIT $1",
+    f"SELECT event {_OLDER_EVENTS} LIMIT $1",
+)
+_OWNER: Final = "(SELECT organizer FROM registration.order_events WHERE event = orders.event)"
+_ORGANIZERS_EVENTS_TO_REFILL: Final = (
+    f"SELECT DISTINCT event {_OLDER_ROWS} AND {_OWNER} = $2 LIMIT $1",
+    f"SELECT event {_OLDER_EVENTS} AND organizer = $2 LIMIT $1",
+)
 _ROWS_TO_REFILL: Final = f"SELECT seq {_OLDER_ROWS} AND event = $1 LIMIT $2"
 _TOTALS: Final = "SELECT name, amount FROM registration.order_totals WHERE event = $1 AND amount > 0"
 _SELECT: Final = """
@@ -122,7 +131,7 @@ WHERE seq > $1 AND event IN {} ORDER BY event, seq LIMIT $2
 _decode_text = json.Decoder(StoredText).decode
 
 
-class SqlOrderRows(DerivedStore):
+class SqlOrderRows(SqlSalesRows):
     _cursor_table = "registration.order_cursors"
     _deletions = tuple(
         f"DELETE FROM registration.{table} "
@@ -141,6 +150,7 @@ class SqlOrderRows(DerivedStore):
                 change.seq,
                 change.terms and json.encode(change.terms),
                 change.erasure_seq,
+                *_outline_columns(change),
             )
             for change in changes
         ]
@@ -165,10 +175,12 @@ class SqlOrderRows(DerivedStore):
 
     async def events_to_refill(self, organizer: str | None, limit: int) -> list[str]:
         if organizer is None:
-            found = await self._tables.read(_EVENTS_TO_REFILL, limit)
+            found = [await self._tables.read(query, limit) for query in _EVENTS_TO_REFILL]
         else:
-            found = await self._tables.read(_ORGANIZERS_EVENTS_TO_REFILL, limit, organizer)
-        return [event for (event,) in found]
+            found = [
+                await self._tables.read(query, limit, organizer) for query in _ORGANIZERS_EVENTS_TO_REFILL
+            ]
+        return sorted({event for rows in found for (event,) in rows})[:limit]
 
     async def rows_to_refill(self, event: str, limit: int) -> list[int]:
         return [seq for (seq,) in await self._tables.read(_ROWS_TO_REFILL, event, limit)]
@@ -235,13 +247,17 @@ class SqlOrderRows(DerivedStore):
             terms |= dict.fromkeys(events.split(), json.decode(content, type=EventTerms))
         return dict(sorted(terms.items()))
 
-    async def _of_events(self, query: str, events: Collection[str]) -> list[Any]:
-        """Run a query with `IN {}` for these events, in chunks, and return all rows."""
-        return [
-            row
-            for chunk in chunks(list(events))
-            for row in await self._tables.read(query.format(placeholders(len(chunk))), *chunk)
-        ]
+
+def _outline_columns(change: EventChanges) -> tuple[str | None, bytes | None, int]:
+    if change.outline is None:
+        return None, None, 0
+    return change.outline.day, json.encode(change.outline), change.seq
+
+
+def _sale_columns(row: OrderRow) -> tuple[str | None, str | None, bytes | None]:
+    if row.sale is None:
+        return None, None, None
+    return row.sale.day, row.sale.referral, encode_figures(row.sale.figures)
 
 
 async def _replace_rows(run: Run, change: EventChanges) -> None:
@@ -265,6 +281,8 @@ async def _replace_rows(run: Run, change: EventChanges) -> None:
             json.encode(row.figures),
             texts.get(row.registration),
             row.format,
+            change.organizer,
+            *_sale_columns(row),
         )
         for row in change.rows
     ]

@@ -27,7 +27,7 @@ TAG_DESCRIPTIONS: Final = {
     "Files": "Files that answer questions.",
     "Check-in": "Check-ins, sales at the door, and helpers.",
     "Printing": "Badges, certificates and lists.",
-    "Reports": "Totals and exports of an event.",
+    "Reports": "Totals and exports of an event, and the sales of a period.",
     "Jobs": "Bulk actions, imports and other background jobs.",
     "Privacy": "Export and erasure of a person's data.",
     "Team": "Members, who may use the console, and API keys.",
@@ -65,7 +65,8 @@ _PATH_PARTS: Final = {
     "Check-in": "/check-ins /walk-ins /doors /door-payments /door-sales /door-refunds /door-summary"
     " /attendance",
     "Printing": "/print-design /print-preview /badge /badges /certificates /attendance-list /answer-list",
-    "Reports": "/summary /report-workbook /{event}/report /{event}/export",
+    "Reports": "/summary /report-workbook /{event}/report /{event}/export /sales-report"
+    " /sales-report-workbook",
     "Jobs": "/jobs /stalled-work /actions /exports /imports /uploads",
     "Privacy": "/erasures /refunds-due /people/export /{ref}/export",
 }

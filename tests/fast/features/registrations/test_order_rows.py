@@ -6,12 +6,16 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from tests.support.order_rows import platform_row_differences, row_differences, text_differences
+from tests.support.order_rows import (
+    platform_row_differences,
+    row_differences,
+    rows_of_an_earlier_release,
+    text_differences,
+)
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryOrderRows
 from veltrix.domain import limits
-from veltrix.features.registrations.order_rows.figures import order_row
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.order_rows import Label
@@ -170,15 +174,6 @@ async def test_another_process_replaces_the_rows_that_a_cancellation_has_outdate
         assert await second.events_needing_attention("acme") == ([event], True)
 
 
-def rows_of_an_earlier_release():
-    """Make every writer store rows of format 1, which lack figures."""
-
-    def older_row(*arguments):
-        return order_row(*arguments)._replace(format=1, figures={})
-
-    return patch("veltrix.features.registrations.order_rows.writer.order_row", older_row)
-
-
 async def test_rows_that_an_earlier_release_writes_are_refilled_in_the_background():
     async with running_platform() as platform:
         event, _, bo = await sale(platform)
@@ -191,6 +186,18 @@ async def test_rows_that_an_earlier_release_writes_are_refilled_in_the_backgroun
             await asyncio.sleep(60)
         assert (await platform.order_rows.events_to_refill("acme", 9), reset.await_count) == ([], 0)
         assert (await platform.order_rows.totals(event))["labels/PAID"] == 2
+
+
+async def test_an_event_that_an_earlier_release_has_changed_gets_its_outline_again():
+    async with running_platform() as platform:
+        event, *_ = await sale(platform)
+        await asyncio.sleep(60)
+        (await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})).raise_for_status()
+        with rows_of_an_earlier_release():
+            await process_without_feed(platform, platform.order_rows).writer.catch_up()
+        assert await platform.order_rows.events_to_refill("acme", 9) == [event]
+        await asyncio.sleep(60)
+        assert (await platform.order_rows.outlines([event]))[event].title.best("en") == "Gala"
 
 
 async def test_older_rows_make_their_organizer_incomplete_but_an_event_is_read_completely():

@@ -1,10 +1,13 @@
 """Conformance tests for `OrderRowStore`."""
 
 import asyncio
+from collections import Counter
 
 import pytest
 
 from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.events.text import Text
+from veltrix.domain.figures import Figures
 from veltrix.domain.values import replace
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
@@ -18,9 +21,12 @@ from veltrix.ports.order_rows import (
     StoredText,
     TextRow,
 )
+from veltrix.ports.sales import PASSES, POSTPONED, EventOutline, Sale, SaleFigures
 
 GALA, TALK, FAIR = (f"evt_{number:012x}{partition:04x}{0:016x}" for number, partition in enumerate((0, 0, 1)))
 TERMS = EventTerms("EUR", "DE89370400440532013000", "Europe/Berlin", takes_payments=True, is_current=True)
+OUTLINE = EventOutline(Text("en", {"en": "Gala"}), "2031-05-01", "ser_1", {"std": Text("de", {"de": "Voll"})})
+SOLD = SaleFigures("EUR", {"std": Figures(tickets=2, sales_minor=2**40), "": Figures(to_refund_minor=1)})
 FIRST, SECOND = Cursor(9, "first"), Cursor(19, "second")
 
 
@@ -33,16 +39,25 @@ BO = OrderRow("reg_a", 4, 2**50 + 1, Label.DUE | Label.HELD, "bo", {"due": 7})
 ADA_AGAIN = OrderRow("reg_b", 5, 2**50 + 2, Label.DUE, "ada", {"due": 1})
 
 
-def gala(*rows, outdated=None):
-    return [EventChanges(GALA, "acme", 1, TERMS, outdated, list(rows))]
+def gala(*rows, outdated=None, outline=OUTLINE):
+    return [EventChanges(GALA, "acme", 1, TERMS, outdated, list(rows), outline=outline)]
+
+
+def sold(row, day, referral=""):
+    return row._replace(sale=Sale(day, referral, SOLD))
+
+
+def orders_by_referral(found):
+    assert all((sales.event, sales.figures) == (GALA, SOLD) for sales in found)
+    return Counter(sales.referral for sales in found for _ in range(sales.orders))
 
 
 @pytest.fixture
 async def rows(order_row_store):
     store = order_row_store.adapter
-    fair = EventChanges(FAIR, "other", 7, TERMS, rows=[BO._replace(registration="reg_x")])
+    fair = EventChanges(FAIR, "other", 7, TERMS, rows=[BO._replace(registration="reg_x")], outline=OUTLINE)
     assert await store.write(
-        0, Cursor(), FIRST, [EventChanges(TALK, "acme", 2, TERMS), *gala(BO, ADA, ADA_AGAIN)]
+        0, Cursor(), FIRST, [EventChanges(TALK, "acme", 2, TERMS, outline=OUTLINE), *gala(BO, ADA, ADA_AGAIN)]
     )
     assert await store.write(1, Cursor(), FIRST, [fair])
     return store
@@ -114,6 +129,43 @@ async def test_rows_of_an_older_format_are_found_until_they_are_replaced(rows):
     )
     await rows.write(0, SECOND, SECOND, gala(BO, ADA))
     assert await rows.events_to_refill(None, 9) == []
+
+
+async def test_an_event_without_an_outline_is_to_be_refilled(rows):
+    await rows.write(0, FIRST, SECOND, gala(outline=None))
+    assert await rows.events_to_refill(None, 9) == await rows.events_to_refill("acme", 9) == [GALA]
+    assert await rows.events_to_refill("other", 9) == []
+    assert await rows.outlines([GALA, TALK, "evt_unknown"]) == {TALK: OUTLINE}
+
+
+async def test_sales_are_found_by_their_day_until_their_row_is_replaced_or_reset(rows):
+    sales = sold(ADA, "2031-03-01"), sold(ADA_AGAIN, "2031-03-31"), sold(BO, "2031-03-31", "poster")
+    await rows.write(0, FIRST, SECOND, gala(*sales))
+    for first, last, expected in (
+        ("2031-03-01", "2031-03-31", {"": 2, "poster": 1}),
+        ("2031-03-02", "2031-03-31", {"": 1, "poster": 1}),
+        ("2031-03-01", "2031-03-30", {"": 1}),
+    ):
+        assert orders_by_referral(await rows.sales_by_sale_date("acme", first, last)) == expected
+    assert await rows.sales_by_sale_date("other", "2031-03-01", "2031-03-31") == []
+    await rows.write(0, SECOND, SECOND, gala(BO, ADA_AGAIN))
+    assert orders_by_referral(await rows.sales_by_sale_date("acme", "2031-03-01", "2031-03-31")) == {"": 1}
+    await rows.reset(0, SECOND)
+    assert await rows.sales_by_sale_date("acme", "2031-03-01", "2031-03-31") == []
+
+
+@pytest.mark.parametrize(
+    ("event_day", "expected"), [("2031-05-01", [0, 1, 0]), (PASSES, [1, 0, 0]), (POSTPONED, [0, 0, 1])]
+)
+async def test_by_event_date_a_sale_is_found_on_its_events_day_or_as_a_pass_or_as_postponed(
+    rows, event_day, expected
+):
+    await rows.write(0, FIRST, FIRST, gala(sold(ADA, "2031-03-01")))
+    await rows.write(0, FIRST, SECOND, gala(outline=OUTLINE._replace(day=event_day)))
+    for organizer, counts in (("acme", expected), ("other", [0, 0, 0])):
+        found = [await rows.sales_by_event_date(organizer, day, day) for day in ("2031-03-01", "2031-05-01")]
+        found.append(await rows.postponed_sales(organizer))
+        assert [orders_by_referral(sales).total() for sales in found] == counts
 
 
 async def test_an_event_has_its_latest_terms_until_it_is_deleted(rows):

@@ -35,6 +35,7 @@ from veltrix.ports.notification.admin_actions import AdminAction
 from veltrix.ports.notification.notices import EMAIL, FanOut, Notice, NoticeFilter, PlannedNotices, Result
 from veltrix.ports.notification.settings import Endpoint, NoticeTemplate, SigningSecret, Suppression
 from veltrix.ports.order_rows import EventChanges, Label, OrderRow, SearchText, StoredText
+from veltrix.ports.sales import Sale
 from veltrix.ports.settings import SettingsDocument
 
 PARTITION = 1
@@ -183,6 +184,8 @@ async def test_order_rows_keep_every_field(order_row_store, fill):
             assert await store.events_invoiced_since("acme", day) == {EVENT}
         assert await store.rows_to_refill(EVENT, 10) == [row.seq]
         checked = dict.fromkeys(("arrival", "person", "invoices", "format"), ANY)
+        (sales,) = await store.sales_by_sale_date("acme", row.sale.day, row.sale.day)
+        checked["sale"] = Sale(row.sale.day, sales.referral, sales.figures)
         figures = await store.totals(EVENT)
         assert row == rebuilt(OrderRow, stored, figures=figures, movements=movements[::-1], **checked)
         assert changes == EventChanges(
@@ -194,6 +197,7 @@ async def test_order_rows_keep_every_field(order_row_store, fill):
             rows=ANY,
             erasure_seq=(await store.versions([EVENT]))[EVENT].erasure_seq,
             texts={"reg_z": stored_earlier.text},
+            outline=(await store.outlines([EVENT]))[EVENT],
         )
 
 

@@ -77,18 +77,25 @@ CREATE TABLE order_cursors (
     mark TEXT NOT NULL
 ) STRICT;
 
--- The last fact of each event. `terms` is NULL if the event is deleted.
+-- The last fact of each event. `terms` is NULL if the event is deleted. `day` and `outline` are as of the fact
+-- `outline_seq`, because processes of 1.2.0 do not write them.
 CREATE TABLE order_events (
     event TEXT PRIMARY KEY,
     organizer TEXT NOT NULL,
     partition INTEGER NOT NULL,
     seq INTEGER NOT NULL,
     terms BLOB,
-    erasure_seq INTEGER
+    erasure_seq INTEGER,
+    day TEXT,
+    outline BLOB,
+    outline_seq INTEGER NOT NULL DEFAULT 0
 ) STRICT;
 CREATE INDEX order_events_by_terms ON order_events (organizer, terms, event);
+CREATE INDEX order_events_by_day ON order_events (organizer, day);
+CREATE INDEX order_events_without_outline ON order_events (organizer, event) WHERE outline_seq <> seq;
 
--- One row for each registration. Bit 1 of `labels` marks an outdated row.
+-- One row for each registration. Bit 1 of `labels` marks an outdated row. The columns after `format` are NULL in
+-- format 1, and the last three also if the order adds nothing to reports.
 CREATE TABLE order_rows (
     registration TEXT PRIMARY KEY,
     event TEXT NOT NULL,
@@ -98,7 +105,11 @@ CREATE TABLE order_rows (
     person TEXT NOT NULL,
     figures BLOB NOT NULL,
     search_text TEXT,
-    format INTEGER NOT NULL DEFAULT 1
+    format INTEGER NOT NULL DEFAULT 1,
+    organizer TEXT,
+    sold_day TEXT,
+    referral TEXT,
+    sale_figures BLOB
 ) STRICT;
 CREATE INDEX order_rows_by_arrival ON order_rows (event, arrival, labels);
 CREATE INDEX order_rows_by_person ON order_rows (event, person) WHERE person <> '';
@@ -106,6 +117,7 @@ CREATE INDEX order_rows_by_seq ON order_rows (event, seq);
 CREATE INDEX order_rows_without_text ON order_rows (seq) WHERE search_text IS NULL;
 CREATE INDEX order_rows_outdated ON order_rows (event, labels) WHERE (labels & 1) = 1;
 CREATE INDEX order_rows_before_format_2 ON order_rows (event, format, seq) WHERE format < 2;
+CREATE INDEX order_rows_by_sale_date ON order_rows (organizer, sold_day) WHERE sold_day IS NOT NULL;
 
 -- The payments and sent refunds of each registration. The parts of one payment share their `key`.
 CREATE TABLE order_movements (

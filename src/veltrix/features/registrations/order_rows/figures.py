@@ -49,6 +49,7 @@ from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.domain.statement import Statement, statement_of, without_test_money
+from veltrix.features.registrations.order_rows.sales import sale_of
 from veltrix.ports.order_rows import Label, Movement, OrderRow
 
 HOUR_MS: Final = 3_600_000
@@ -65,7 +66,8 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
         return OrderRow(registration.id, seq, registration.arrival, Label(0), person="", figures={})
     figures = _ticket_figures(registration)
     counter = _TEST_FIGURES if registration.is_test_mode else _FIGURES
-    for ticket_type, type_figures in figures_by_type(event, registration).items():
+    by_type = figures_by_type(event, registration)
+    for ticket_type, type_figures in by_type.items():
         for name, amount in asdict(type_figures).items():
             if amount:
                 figures[f"{counter}/{name}/{ticket_type}"] = amount
@@ -85,7 +87,10 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
     invoices = {
         (order_of_invoice(registration, invoice), invoice.date) for invoice in registration.invoices or ()
     }
-    return OrderRow(registration.id, seq, registration.arrival, labels, person, counted, movements, invoices)
+    sale = sale_of(event.spec, registration, by_type)
+    return OrderRow(
+        registration.id, seq, registration.arrival, labels, person, counted, movements, invoices, sale
+    )
 
 
 def stored_figures(totals: Mapping[str, Mapping[str, int]], *, with_test_mode: bool) -> dict[str, Figures]:
@@ -119,12 +124,12 @@ def rows_outdated_by(before: Event, after: Event) -> Label:
 
 
 def _validity(event: Event) -> tuple[object, ...]:
-    """Return the parts of an event that decide whether its tickets can be used."""
+    """Return the parts of an event that decide whether its tickets can be used, and their date of sale."""
     spec = event.spec
     valid_days = {kind.key: kind.valid_days for kind in spec.ticket_types if kind.valid_days is not None}
     has_lost_days = any(day.cancelled or day.refund for day in spec.days)
     days = (spec.days, spec.slot_rows, spec.check_in_lists) if has_lost_days else None
-    return event.status is EventStatus.CANCELLED, valid_days, days
+    return event.status is EventStatus.CANCELLED, valid_days, days, spec.time_zone
 
 
 def _labels(event: Event, registration: Registration) -> Label:

@@ -133,7 +133,14 @@ class OrderRows:
         self._queries = queries
 
     async def of_event(self, event: str) -> EventOrders:
-        return await self.catch_up_or_scan(event) or await self._stored(event)
+        if scanned := await self.catch_up_or_scan(event):
+            return scanned
+        try:
+            if await self._store.rows_to_refill(event, 1):
+                await self.writer.refill(event)
+        except PortError:
+            return await self._scan(event, sys.maxsize)
+        return await self._stored(event)
 
     async def try_catch_up(self, partitions: Sequence[int] = ()) -> bool:
         """Bring the rows up to date. Return False if they are far behind, or cannot be written."""
@@ -152,8 +159,6 @@ class OrderRows:
                 await self.writer.catch_up(partitions)
             if event in await self._store.outdated_events():
                 await self.writer.refresh(event)
-            if await self._store.rows_to_refill(event, 1):
-                await self.writer.refill(event)
         except PortError:  # lists and totals are also needed while the disk is full
             return await self._scan(event, sys.maxsize)
         return None

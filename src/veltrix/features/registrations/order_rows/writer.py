@@ -19,6 +19,7 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.registrations.order_rows.figures import order_row, rows_outdated_by
+from veltrix.features.registrations.order_rows.sales import outline_of
 from veltrix.foundation.records.fact_reader import FactReader, Throttle, cursor_at, yield_to_event_loop
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError, Unavailable
@@ -80,15 +81,16 @@ class OrderRowWriter(FactReader[int]):
             await throttle()
 
     async def refill(self, event: str, throttle: Throttle = yield_to_event_loop) -> None:
-        """Replace the event's rows of an older format."""
+        """Replace the event's rows of an older format, and its outline."""
         partition = partition_of(event)
         while True:
             async with self._write_lock:
                 cursor = await self._verified_cursor(partition)
                 seqs = await self._rows.rows_to_refill(event, limits.ORDER_ROWS_PAGE)
-                if not seqs:
+                facts = await read_facts(self._queries, partition, seqs)
+                is_written = await self._write(partition, cursor, cursor, facts, event)
+                if is_written and len(seqs) < limits.ORDER_ROWS_PAGE:
                     return
-                await self._write(partition, cursor, cursor, await read_facts(self._queries, partition, seqs))
             await throttle()
 
     async def _process_due_partitions(self, throttle: Throttle) -> None:
@@ -113,14 +115,15 @@ class OrderRowWriter(FactReader[int]):
         return await self._write(last.partition, cursor, cursor_at(last), facts)
 
     async def _write(
-        self, partition: int, before: Cursor, after: Cursor, facts: Sequence[NumberedFact]
+        self, partition: int, before: Cursor, after: Cursor, facts: Sequence[NumberedFact], *events: str
     ) -> bool:
-        """Write the rows of `facts`, and move the cursor from `before` to `after`.
+        """Write the rows of `facts` and the outlines of further `events`, and move the cursor.
 
-        Returns False if another process has moved the cursor.
+        Returns False if another process has moved the cursor from `before`.
         """
         own_cursor, cached_event_facts = self._last_pages.pop(partition, (None, {}))
-        is_takeover, event_ids = own_cursor != before, sorted({numbered.fact.event for numbered in facts})
+        is_takeover = own_cursor != before
+        event_ids = sorted({*events, *(numbered.fact.event for numbered in facts)})
         if is_takeover or not cached_event_facts.keys() >= set(event_ids):
             stored_facts = await read_facts(self._queries, partition, await self._rows.event_seqs(event_ids))
         else:
@@ -180,6 +183,7 @@ class OrderRowWriter(FactReader[int]):
             rows = [order_row(event, registration, seq) for registration, seq in orders[event_id].values()]
             change = EventChanges(event_id, event.organizer, numbered.seq, terms, outdated, rows)
             change.erasure_seq = erasures.get(event_id)
+            change.outline = outline_of(event)
             change.texts = {order: texts[order] for order in orders[event_id] if order in texts}
             changes.append(change)
         return changes

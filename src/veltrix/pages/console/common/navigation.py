@@ -147,6 +147,7 @@ class Navigation:
         links = [Link(labels["events"], "/console", current=section in _EVENT_SECTIONS)]
         if self._member.role is Role.DOOR:
             return links
+        links.append(Link(self._text["reports"]["title"], "/console/reports", current=section == "reports"))
         links.append(Link(labels["finances"], "/console/finances", current=section in _FINANCE_SECTIONS))
         if not self._member.events:
             tabs = self._organization_tabs()
@@ -196,7 +197,11 @@ class Navigation:
             dialog=True,
             danger=True,
         )
-        export = Link(labels["export"], f"{whole_series.path}/people", icon="download")
+        exports = [
+            Link(labels["export_tickets"], f"{whole_series.path}/people?by=seat", icon="download"),
+            Link(labels["export_orders"], f"{whole_series.path}/people", icon="download"),
+        ]
+        report = Link(self._text["reports"]["title"], f"/console/reports?scope={series.id}", icon="document")
         venue = [self._translated(representative.venue)] if representative and representative.venue else []
         return Header(
             title=self._translated(series.title),
@@ -206,7 +211,7 @@ class Navigation:
             back=self.all_events,
             buttons=buttons,
             main_action=main_action,
-            menu=[export, dissolve] if self._may_write else [export],
+            menu=[report, *exports, dissolve] if self._may_write else [report, *exports],
         )
 
     def _series_tabs(self, whole_series: WholeSeries) -> list[Link]:

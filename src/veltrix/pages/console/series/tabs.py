@@ -138,8 +138,9 @@ class SeriesTabs(PageGroup):
 
     @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)
     async def export(self, visitor: Visitor) -> Sendable:
-        """Everybody who has booked an occurrence, as a spreadsheet."""
-        return await visitor.api.send("GET", f"/v1/series/{visitor.request.params['series']}/export")
+        """Everybody who has booked an occurrence, as a spreadsheet with a row for each order or ticket."""
+        path = f"/v1/series/{visitor.request.params['series']}/export"
+        return await visitor.api.send("GET", path, query={"by": visitor.query.get("by", "registration")})
 
     @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
     async def money(self, visitor: Visitor) -> HttpResponse:

@@ -85,6 +85,7 @@ from veltrix.features.registrations.note_operations import NoteOperations
 from veltrix.features.registrations.reports import ReportOperations
 from veltrix.features.registrations.seat_changes import SeatChanges
 from veltrix.features.registrations.summaries import SummaryOperations
+from veltrix.features.reports.operations import SalesReportOperations
 from veltrix.features.series.exports import SeriesExportOperations
 from veltrix.features.series.operations import SeriesOperations
 from veltrix.features.series.presentations import SeriesPresentationOperations
@@ -330,6 +331,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
         SummaryOperations(base.orders, people, base.stores.invitations, base.ports.clock, base.ports.queries),
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
+        SalesReportOperations(base.ports, base.orders, base.stores.series, isolation),
         SeatingPlanOperations(base.settings, base.submitter.gateway, isolation),
         ImportOperations(
             base.settings,

@@ -69,6 +69,7 @@ from veltrix.pages.console.people.people_list import PeoplePages
 from veltrix.pages.console.people.person import PersonPages
 from veltrix.pages.console.people.personal_data import PersonalDataPages
 from veltrix.pages.console.people.ticket_discontinuation import TicketDiscontinuationPages
+from veltrix.pages.console.reports.page import SalesReportPages
 from veltrix.pages.console.series.options import SeriesOptionPages
 from veltrix.pages.console.series.recurrence_pages import RecurrencePages
 from veltrix.pages.console.series.tabs import SeriesTabs
@@ -130,6 +131,7 @@ _PAGES: Final = (
     DrawPages,
     # money
     FinancePages,
+    SalesReportPages,
     PaymentPages,
     BankRefundPages,
     AccountingPages,

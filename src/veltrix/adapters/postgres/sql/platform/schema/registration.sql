@@ -78,18 +78,23 @@ CREATE TABLE registration.order_cursors (
     mark text COLLATE "C" NOT NULL
 );
 
--- The last fact of each event. `terms` is NULL if the event is deleted.
+-- The last fact of each event. `terms` is NULL if the event is deleted. `day` and `outline` are as of the fact
+-- `outline_seq`, because processes of 1.2.0 do not write them.
 CREATE TABLE registration.order_events (
     event text COLLATE "C" PRIMARY KEY,
     organizer text COLLATE "C" NOT NULL,
     partition integer NOT NULL,
     seq bigint NOT NULL,
     terms bytea,
-    erasure_seq bigint
+    erasure_seq bigint,
+    day text COLLATE "C",
+    outline bytea,
+    outline_seq bigint NOT NULL DEFAULT 0
 );
 CREATE INDEX order_events_by_terms ON registration.order_events (organizer, terms, event);
 
--- One row for each registration. Bit 1 of `labels` marks an outdated row.
+-- One row for each registration. Bit 1 of `labels` marks an outdated row. The columns after `format` are NULL in
+-- format 1, and the last three also if the order adds nothing to reports.
 CREATE TABLE registration.order_rows (
     registration text COLLATE "C" PRIMARY KEY,
     event text COLLATE "C" NOT NULL,
@@ -99,7 +104,11 @@ CREATE TABLE registration.order_rows (
     person text COLLATE "C" NOT NULL,
     figures bytea NOT NULL,
     search_text text,
-    format integer NOT NULL DEFAULT 1
+    format integer NOT NULL DEFAULT 1,
+    organizer text COLLATE "C",
+    sold_day text COLLATE "C",
+    referral text COLLATE "C",
+    sale_figures bytea
 );
 CREATE INDEX order_rows_by_arrival ON registration.order_rows (event, arrival, labels);
 CREATE INDEX order_rows_by_person ON registration.order_rows (event, person) WHERE person <> '';

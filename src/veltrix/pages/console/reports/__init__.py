@@ -1,0 +1,1 @@
+"""The Reports page of the whole organization."""
