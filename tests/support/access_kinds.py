@@ -170,6 +170,43 @@ async def invitation(site: Site) -> Grant:
     return _readable(site, path, lambda page: email in str(page), "DELETE", f"{path}/{number}")
 
 
+async def _membership_list(site: Site) -> str:
+    made = await site.api("POST", "/membership-lists", {"name": "Club", "domains": ["uni.example.org"]})
+    return f"/membership-lists/{made['id']}"
+
+
+async def _membership(site: Site) -> str:
+    path = f"{await _membership_list(site)}/memberships"
+    return f"{path}/{(await site.api('POST', path, {'email': new_address()}))['id']}"
+
+
+async def membership_list(site: Site) -> Grant:
+    path = await _membership_list(site)
+    return _readable(site, path, bool, "DELETE", path)
+
+
+async def membership_domain(site: Site) -> Grant:
+    path = await _membership_list(site)
+    return _readable(site, path, lambda found: bool(found["domains"]), "PUT", path, {"name": "Club"})
+
+
+async def membership(site: Site) -> Grant:
+    path = await _membership(site)
+    return _readable(site, path, bool, "DELETE", path)
+
+
+async def current_membership(site: Site) -> Grant:
+    path = await _membership(site)
+    return _readable(site, path, lambda found: found["current"], "PATCH", path, {"ended": True})
+
+
+async def unlimited_membership(site: Site) -> Grant:
+    path = await _membership(site)
+    return _readable(
+        site, path, lambda found: not found["last_day"], "PATCH", path, {"last_day": "2031-01-01"}
+    )
+
+
 async def _endpoint(site: Site) -> tuple[str, str]:
     """Return a new endpoint's path, and the id of its secret."""
     made = await site.api("POST", "/endpoints", {"url": site.webhook_url, "kinds": ["event.cancelled"]})
@@ -250,6 +287,7 @@ REVOCATIONS = (
 """Taking these away is always repeated."""
 REMOVALS = (
     *(member, role, all_events, invitation, mail_to_address, personal_data),
+    *(membership_list, membership_domain, membership, current_membership, unlimited_membership),
     *(endpoint, enabled_endpoint, endpoint_url, signing_secret),
 )
 """Taking these away is skipped after the time that the operator gives."""

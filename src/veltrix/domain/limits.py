@@ -193,6 +193,14 @@ INVITATION_REMINDERS_MAX: Final = 2
 INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
 INVITATION_REVIEW_DELAY_S: Final = 2.5  # answers that arrive within this time share a review
 
+# -- membership lists ----------------------------------------------------------------------------
+MEMBERSHIP_LISTS_MAX: Final = 20
+MEMBERSHIP_LIST_NAME_MAX_CHARS: Final = 60
+MEMBERSHIP_DOMAINS_MAX: Final = 50
+MEMBERSHIPS_PER_LIST_MAX: Final = 100_000  # including those that are over
+MEMBERSHIPS_PER_ADDRESS_MAX: Final = 100
+MEMBERSHIP_IMPORT_LISTED_MAX: Final = 200  # people that an import names for each result
+
 # -- a registration ------------------------------------------------------------------------------
 TICKETS_PER_PERSON_MAX: Final = 1_000_000
 TICKETS_PER_REGISTRATION_MAX: Final = 50

@@ -106,6 +106,7 @@ class Since:
     STORED_VAT: Final = 15  # no process loses an event's VAT history
     LIST_COLUMNS: Final = 15  # a printed list can have several answers
     PRESENTATIONS: Final = 15  # every process limits who gets the join link and keeps presentation images
+    MEMBERSHIPS: Final = 16  # membership lists, and ticket types that require one
     REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
 
 

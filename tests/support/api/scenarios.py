@@ -229,6 +229,19 @@ async def organizers(walk):
     await walk("removeMember")
 
 
+async def memberships(walk):
+    await walk("createMembershipList", {"name": "Friends"})
+    await walk("saveMembershipList", membership_list=(await walk("createMembershipList"))["id"])
+    upload = await walk("uploadMemberships", "Name,E-mail\nCy,cy@example.org\n")
+    await walk.read("previewMembershipImport", upload=upload["id"])
+    await walk("importMemberships", upload=upload["id"])
+    await walk("changeMembership", membership=(await walk("addMembership"))["id"])
+    await walk.read("listMembershipLists", "getMembershipList")
+    await walk.read("listMemberships", "getMembership", "exportMemberships")
+    await walk("removeMembership")
+    await walk("removeMembershipList")
+
+
 async def messaging(walk):
     endpoint = (await walk("createEndpoint"))["endpoint"]
     await walk("rotateSecret", endpoint=endpoint["id"])
@@ -419,7 +432,7 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
-    event_parts, answer_files, invitations, draws, reserved_seats,
+    memberships, event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
 """The scenarios that cover the mutating operations."""
 

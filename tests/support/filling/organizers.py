@@ -50,6 +50,7 @@ async def create_organizers(platform: RemotePlatform) -> list[str]:
     draft = {"title": "By a program", "fields": {"title": "By a program"}}
     await platform.api("acme", "PUT", f"/v1/drafts/{secrets.token_hex(16)}", draft)
     await _mail_texts(platform)
+    await _membership_list(platform)
     return await _webhooks(platform)
 
 
@@ -58,6 +59,16 @@ def picture(colour: str) -> bytes:
     file = io.BytesIO()
     Image.new("RGB", (600, 200), colour).save(file, "PNG")
     return file.getvalue()
+
+
+async def _membership_list(platform: RemotePlatform) -> None:
+    body = {"name": "Club members", "domains": ["uni.example.org"]}
+    club = await platform.api("acme", "POST", "/v1/membership-lists", body)
+    path = f"/v1/membership-lists/{club['id']}/memberships"
+    for name in "Mia Clubber", "Noah Clubber":
+        membership = {"email": "clubbers@example.org", "name": name, "last_day": "2099-12-31"}
+        added = await platform.api("acme", "POST", path, membership)
+    platform.record_example("acme", membership_list=club["id"], membership=added["id"])
 
 
 async def _keys(platform: RemotePlatform) -> None:

@@ -32,6 +32,10 @@ SKIPPED_OPERATIONS = {
         "addQuestion changeQuestion removeQuestion"
     ),
     "write a file or a measurement": "startExport writeInvoiceBooks startMeasurement",
+    "keep membership lists, which no decision reads": (
+        "createMembershipList saveMembershipList removeMembershipList addMembership changeMembership "
+        "removeMembership uploadMemberships importMemberships"
+    ),
     "delete what has no orders": "deleteEvent deleteSeries",
     "grant or revoke access": (
         "createKey revokeKey createDoorLink removeDoor changeMember removeMember revokeInvitation "

@@ -208,30 +208,32 @@ def _choice_texts(question: AskedQuestion) -> dict[str, list[str]]:
 
 async def inspect_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> FileOverview:
     """The columns of a workbook or CSV file, read in a separate process. Raises `Problem`."""
-    with await _run_isolated(isolation, inspect_import_file, raw, options) as output:
+    with await run_isolated(isolation, inspect_import_file, raw, options) as output:
         overview = msgspec.json.decode(output.read(), type=FileOverview)
     if overview.faults:
-        raise invalid_body(*map(_field_fault, overview.faults))
+        raise invalid_body(*map(field_fault, overview.faults))
     return overview
 
 
 async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> ImportList:
     """Read a workbook or CSV file in a separate process. Raises `Problem`."""
-    with await _run_isolated(isolation, read_import_file, raw, options) as output:
+    with await run_isolated(isolation, read_import_file, raw, options) as output:
         header = msgspec.json.decode(output.readline(), type=ResultHeader)
         if header.faults:
-            raise invalid_body(*map(_field_fault, header.faults))
+            raise invalid_body(*map(field_fault, header.faults))
         return ImportList([_import_row(line) for line in output], header.file)
 
 
 async def read_plan_file(isolation: Isolation, raw: bytes, columns: dict[str, str]) -> FilePlan:
     """Read a seating plan in a separate process. Raises `Problem` if that exceeds a limit."""
     options = ReadOptions(ticket_types={}, questions=[], rows_max=limits.HALL_CELLS_MAX, columns=columns)
-    with await _run_isolated(isolation, read_seating_plan, raw, options) as output:
+    with await run_isolated(isolation, read_seating_plan, raw, options) as output:
         return msgspec.json.decode(output.read(), type=FilePlan)
 
 
-async def _run_isolated(isolation: Isolation, task: Task, raw: bytes, options: ReadOptions) -> BinaryIO:
+async def run_isolated(isolation: Isolation, task: Task, raw: bytes, options: ReadOptions) -> BinaryIO:
+    """Run a reader in a separate process, and return its output. Raises `Problem`."""
+
     async def content() -> AsyncIterator[bytes]:
         yield msgspec.json.encode(options) + b"\n"
         for start in range(0, len(raw), _CHUNK_BYTES):
@@ -248,14 +250,14 @@ def _import_row(line: bytes) -> ImportRow:
     parsed = _row_decoder.decode(line)
     row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_ticket_types)
     row.registration, row.is_inactive = parsed.registration, parsed.ended
-    row.arrangement, row.warnings = parsed.arrangement, list(map(_field_fault, parsed.warnings))
+    row.arrangement, row.warnings = parsed.arrangement, list(map(field_fault, parsed.warnings))
     row.amount_paid = parsed.amount_paid
     if parsed.left_out is not None:
-        row.skip_reason = _field_fault(parsed.left_out)
+        row.skip_reason = field_fault(parsed.left_out)
     if parsed.faults:
-        row.problem = invalid_body(*map(_field_fault, parsed.faults))
+        row.problem = invalid_body(*map(field_fault, parsed.faults))
     return row
 
 
-def _field_fault(fault: ReaderFault) -> FieldFault:
+def field_fault(fault: ReaderFault) -> FieldFault:
     return FieldFault(fault.field, fault.code, fault.params)

@@ -62,7 +62,7 @@ from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
 
 UPLOAD_PREFIX: Final = "upl_"
-_UPLOAD_MEDIA_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
+UPLOAD_MEDIA_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
 # The fields to which a column can be mapped at any event.
 _FIELDS: Final = (
     *(
@@ -201,13 +201,13 @@ class ImportJobs:
         "A spreadsheet (.xlsx, .ods, .xls) or CSV. The response lists its columns, each with a suggested "
         "field. Nobody is registered before `importUpload`. The list is deleted after a day.",
         scope=Scope.WRITE,
-        body=tuple(BodySchema(None, media_type, "The list") for media_type in _UPLOAD_MEDIA_TYPES),
+        body=tuple(BodySchema(None, media_type, "The list") for media_type in UPLOAD_MEDIA_TYPES),
         returns="The list's columns",
         problems=("unknown_event",),
     )
     async def upload(self, request: HttpRequest, organizer: str) -> Created[UploadOut]:
         """Store a file and detect its columns."""
-        media_type = require_media_type(request.headers.get(b"content-type"), _UPLOAD_MEDIA_TYPES)
+        media_type = require_media_type(request.headers.get(b"content-type"), UPLOAD_MEDIA_TYPES)
         event = (await load_own_event(self._event_cache, request)).event
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
         read_options = build_read_options(event.spec, self._settings.current.import_max_rows)

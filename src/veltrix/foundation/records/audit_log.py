@@ -60,6 +60,8 @@ _TARGET_PARAMS: Final = (
     "secret",
     "key",
     "member",
+    "membership_list",
+    "membership",
     "kind",
     "locale",
 )

@@ -28,6 +28,7 @@ WEBHOOKS: Final = "Webhooks"
 NOTICES: Final = "Notices"
 MESSAGES: Final = "Messages"
 INVITATIONS: Final = "Invitations"
+MEMBERSHIPS: Final = "Memberships"
 WEBSITE: Final = "Website"
 PROBES: Final = "Probes"
 

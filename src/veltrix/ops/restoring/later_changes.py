@@ -23,6 +23,7 @@ from veltrix.ops.open_items import printable
 from veltrix.ops.restoring import later_access, later_privacy
 from veltrix.ops.restoring.comparison import Comparison, LaterChange
 from veltrix.ops.restoring.later_access import revoked_records
+from veltrix.ops.restoring.later_memberships import ended_memberships
 from veltrix.ops.restoring.later_state import LaterState, surviving
 from veltrix.ops.restoring.orders import lost_orders
 from veltrix.ops.restoring.repair import ListedChange, RestoreReport
@@ -45,6 +46,7 @@ SEARCHES: Final[Mapping[str, Callable[[Comparison], AsyncIterator[LaterChange]]]
     "locked-out devices": later_access.revoked_devices,
     "revoked preview links": partial(revoked_records, "preview", "the preview link"),
     "revoked invitations": later_access.revoked_invitations,
+    "ended memberships": ended_memberships,
     "removed webhook endpoints": later_access.removed_endpoints,
     SUPPRESSIONS: later_privacy.later_suppressions,
     CONSENTS: later_privacy.withdrawn_consents,

@@ -101,6 +101,14 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The member's id.",
         "schema": {"type": "string", "pattern": "^mem_[0-9a-f]{32}$"},
     },
+    "membership_list": {
+        "description": "The membership list's id.",
+        "schema": {"type": "string", "pattern": "^mls_[0-9a-f]{32}$"},
+    },
+    "membership": {
+        "description": "The membership's id.",
+        "schema": {"type": "string", "pattern": "^msp_[0-9a-f]{32}$"},
+    },
     "message": {
         "description": "The message's id.",
         "schema": {"type": "string", "pattern": "^msg_[0-9a-f]{32}$"},

@@ -35,6 +35,7 @@ TAG_DESCRIPTIONS: Final = {
     "Applications": "Approving and declining people who have applied.",
     "Draws": "Seat allocation by a publicly verifiable lottery.",
     "Invitations": "Invitations to an event, and their answers.",
+    "Memberships": "Lists of the people who may buy certain tickets, such as a club's. Not your team.",
     "Mail": "Suppressed addresses, bounces, and combined mails.",
     "Templates": "Your own texts for mails.",
     "Webhooks": "Webhook endpoints and their signing secrets.",
@@ -45,6 +46,7 @@ TAG_DESCRIPTIONS: Final = {
 """The description of each tag, in display order."""
 
 _PATH_PARTS: Final = {
+    "Memberships": "/membership-lists",
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",
     "Time slots": "/slots",
     "Ticket types, codes and questions": "/categories /access-codes /questions",

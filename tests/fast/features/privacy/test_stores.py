@@ -67,7 +67,7 @@ EXEMPT_STORES_BY_REASON = {
         notices.jobs notices.holds notices.mail_usage notices.targets notices.progress
     """,
     REASON_ORGANIZER_DATA: """
-        announced_problems membership-list memberships
+        announced_problems membership-list membership-upload memberships
         attempts audit blank_form branding code-repair creator outdated-translation
         door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address

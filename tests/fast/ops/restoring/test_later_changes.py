@@ -51,6 +51,8 @@ SEARCH_BY_PLACE = {
     "door_device": "locked-out devices",
     "preview": "revoked preview links",
     "invitations": "revoked invitations",
+    "membership-list": "ended memberships",
+    "memberships": "ended memberships",
     "outreach.endpoints": "removed webhook endpoints",
     "outreach.secrets": "removed webhook endpoints",
     "outreach.suppressions": "suppressed addresses",
@@ -65,7 +67,7 @@ OTHER_PLACES_BY_REASON = {
     "belongs to a ticket or an order link, which a restore leaves as they were": "wallet-pass wallet-phone",
     "is the organizer's access to another service": "bounce_inbox mail_account payment_account",
     "has settings of events, such as access codes, which return like their prices": "ledger.events",
-    "cannot be created yet": "membership-list memberships",
+    "leads to a temporary file": "membership-upload",
     "shows only what is public": "website short-address",
     "grants nothing": """
         account_check announced_problems another_date answer_file answer_file_part answer_file_usage

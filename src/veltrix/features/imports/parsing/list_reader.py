@@ -71,7 +71,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     try:
         matcher = HeadingMatcher(options)
         rows, skipped_lines = read_rows(source.read(), options, matcher.score, overview.file)
-        header_index = _find_header_row(rows, matcher)
+        header_index = find_header_row(rows, matcher)
         overview.file.header_row = skipped_lines + header_index + 1
         data_rows = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
         overview.rows = len(data_rows)
@@ -88,7 +88,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
             column = describe_column(heading, data_rows[:_SAMPLE_ROWS], index, field)
             if column.heading or column.samples:
                 column.ambiguous_dates = is_ambiguous(
-                    (row[index] for row in data_rows if index < len(row)), _default_date_order(overview.file)
+                    (row[index] for row in data_rows if index < len(row)), default_date_order(overview.file)
                 )
                 # The organizer may yet assign any field to an unmapped column.
                 if field in (None, "categories"):
@@ -153,7 +153,7 @@ def _detect_fields(
 def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: BinaryIO) -> None:
     matcher = HeadingMatcher(options)
     rows, skipped_lines = read_rows(raw, options, matcher.score, report)
-    header_index = _find_header_row(rows, matcher)
+    header_index = find_header_row(rows, matcher)
     heading = _trimmed(rows[header_index])
     # With our own column names, an unknown column is a misspelt one, and its answers would be lost.
     is_api_format = report.format == "csv" and set(REQUIRED_COLUMNS) <= {cell.strip() for cell in heading}
@@ -180,7 +180,7 @@ def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: 
         columns,
         options,
         [row for _, row in data_rows],
-        _default_date_order(report),
+        default_date_order(report),
         heading,
         is_api_format=is_api_format,
     )
@@ -188,7 +188,7 @@ def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: 
     output.writelines(_encoder.encode(result) + b"\n" for result in results)
 
 
-def _default_date_order(report: FileReport) -> DayMonth | None:
+def default_date_order(report: FileReport) -> DayMonth | None:
     """Return the date order that a file suggests: countries that use semicolons in CSV put the day first."""
     return DayMonth.DAY_FIRST if report.separator == ";" else None
 
@@ -209,7 +209,7 @@ def read_rows(
     return rows, skipped_lines
 
 
-def _find_header_row(rows: list[list[str]], matcher: HeadingMatcher) -> int:
+def find_header_row(rows: list[list[str]], matcher: HeadingMatcher) -> int:
     """Return the index of the header row.
 
     If no headings are recognized, use the first row that has too many cells to be a title.

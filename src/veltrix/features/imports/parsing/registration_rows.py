@@ -365,8 +365,7 @@ class RowConverter:
         )
         name = full_name(name, first, last)
         if self._swap_names:
-            last, comma, first = name.partition(",")
-            name = f"{first.strip()} {last.strip()}" if comma and _is_last_first(name) else name
+            name = first_name_first(name)
         return _Person(name, extract_email(addresses_in(email)[0]))
 
     def _build_body(
@@ -474,6 +473,12 @@ def last_names_first(names: Iterable[str]) -> bool:
     """Whether a column clearly has names such as `Müller, Hans`."""
     filled = [name for name in names if name]
     return bool(filled) and sum(map(_is_last_first, filled)) >= len(filled) * _LAST_FIRST_MIN_SHARE
+
+
+def first_name_first(name: str) -> str:
+    """Turn `Müller, Hans` into `Hans Müller`, and leave other names as they are."""
+    last, _, first = name.partition(",")
+    return f"{first.strip()} {last.strip()}" if _is_last_first(name) else name
 
 
 def _is_last_first(name: str) -> bool:

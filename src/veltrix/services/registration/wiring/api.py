@@ -101,6 +101,7 @@ from veltrix.pages.site.event.series_page import SeriesPages
 from veltrix.services.registration.health import ProbeOperations
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
+from veltrix.services.registration.wiring.memberships import membership_handlers
 from veltrix.services.registration.wiring.personal_data import erasure_operations, personal_data_stores
 from veltrix.services.registration.wiring.site import (
     PublicEvents,
@@ -136,6 +137,7 @@ def all_handlers(
         *address_pages(base, features, pages),
         *_messages(base, features),
         *features.invitations.handlers,
+        *membership_handlers(base, features),
         *_jobs(base, features),
         *_online_payments(base, features),
         *_invoices(features),
