@@ -60,8 +60,8 @@ class FactKind(StrEnum):
     """Names, answers or money changed. With the reason `refund_progress`, a refund began or ended without
     being sent. With `account_settled`, VAT was corrected, or the unpaid charges for a cancelled event were
     removed. With `test_payment`, money that was paid with a test key was taken out of the books. With
-    `private`, only metadata or the form version changed. With `consent_withdrawn`, the contact unsubscribed
-    from news."""
+    `private`, only metadata or the form version changed. With `consent_withdrawn`, a person unsubscribed
+    from news, or withdrew the same consent in another order."""
     TICKET_CHECKED_IN = "seat.checked_in"
     """A ticket was checked in."""
     TICKET_CHECK_IN_UNDONE = "seat.check_in_undone"

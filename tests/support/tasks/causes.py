@@ -30,8 +30,10 @@ from tests.support.rescheduling import open_event_client, schedule_message, sett
 from tests.support.restores import simulate_restore as take_precautions
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
+from tests.support.series import bookings
 from tests.support.series.passes import OFFER, book, buy_pass
-from tests.support.series.series import add_date, create_weekly_series
+from tests.support.series.priced_dates import TIMES
+from tests.support.series.series import add_date, create_weekly_series, fetch_dates
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.site.type_changes import change_to_childs_ticket, give_date_of_birth
 from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item
@@ -42,6 +44,7 @@ from veltrix.domain.commands import CancelDay, RecordPayment
 from veltrix.domain.values import replace
 from veltrix.features.invoices.vat_repair import VAT_REPAIR_SHOWN_MS
 from veltrix.features.organizers.code_repairs import CODE_REPAIR_SHOWN_MS
+from veltrix.features.series.bookings.unseen_consents import UNSEEN_CONSENTS_SHOWN_MS
 from veltrix.foundation.jobs.runner import Job
 from veltrix.foundation.records.restores import Pause
 from veltrix.ports.documents import Document
@@ -182,6 +185,24 @@ async def repaired_vat(shop):
     await lost_vat.update(shop.platform)
     yield
     await shop.skip_days(VAT_REPAIR_SHOWN_MS / limits.DAY_MS)
+
+
+async def unseen_consents(shop):
+    """Ada's booking covers both wordings. Bo's does not, and so is not counted."""
+    question = {"key": "sponsor", "label": "Tell Acme", "kind": "permission"}
+    first = await shop.platform.open_event(form={"questions": [question]}, **bookings.FREE, **TIMES)
+    series = await create_weekly_series(shop.platform, event=first)
+    events = [date["event"] for date in await fetch_dates(shop.platform, series)]
+    reworded = {"version": 2, "questions": [question | {"label": "Tell Gamma"}]}
+    await _send(shop, "PATCH", f"/v1/events/{events[0]}", {"form": reworded})
+    for name, dates in ("Ada", events[:2]), ("Bo", events[1:3]):
+        body = bookings.booking_body(dates, name)
+        body["dates"] = [date | {"answers": {"sponsor": True}} for date in body["dates"]]
+        (await bookings.book(shop.platform, body)).raise_for_status()
+    await shop.platform.adopt_newest_rules()
+    yield
+    assert [task["count"] for task in await tasks_of_kind(shop, "unseen_consents")] == [1]
+    await shop.skip_days(UNSEEN_CONSENTS_SHOWN_MS / limits.DAY_MS)
 
 
 async def lost_addresses(shop):

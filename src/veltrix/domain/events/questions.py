@@ -91,6 +91,11 @@ class Question(Struct, frozen=True):
     blank_form: AddedLater[str | None] = None
     """The URL path of a PDF for people to fill in."""
 
+    def wording(self, language: str) -> str:
+        """The label and help that a reader of this language sees. A consent is given to these words."""
+        texts = (self.label, self.help) if self.help else (self.label,)
+        return "\n".join(text.best(language) for text in texts)
+
     @property
     def is_for_children(self) -> bool:
         """Whether the age limit implies a minor, who is unlikely to be the buyer."""
@@ -117,6 +122,10 @@ class Form(Struct, frozen=True):
     @property
     def file_keys(self) -> list[str]:
         return [question.key for question in self.questions if question.kind is QuestionKind.FILE]
+
+    @property
+    def permissions(self) -> list[Question]:
+        return [question for question in self.questions if question.kind is QuestionKind.PERMISSION]
 
     @property
     def donor_keys(self) -> set[str]:

@@ -1,4 +1,4 @@
-"""Runs a repair of data that release 1.1.0 stored, once no partition uses that release's rules any more.
+"""Runs a repair of data that an earlier release stored, once no partition uses that release's rules any more.
 
 By then, no process of that release can write. An interrupted repair starts again from the beginning, so it
 must do only what is still missing.
@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Fix, Since
+from veltrix.domain.rules_versions import Since
 from veltrix.foundation.jobs.due_work import DueWork, Retries, was_claimed_within
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.fact_reader import Throttle
@@ -27,7 +27,10 @@ class _LeaseLost(Exception):
 
 
 class UpdateRepair:
-    """Runs `repair` in the background, and passes it a function that it must await between its steps."""
+    """Runs `repair` in the background, and passes it a function that it must await between its steps.
+
+    `since` is the first rules version whose release stores the data correctly.
+    """
 
     def __init__(
         self,
@@ -37,7 +40,9 @@ class UpdateRepair:
         ports: Ports,
         retries: Retries,
         create_throttle: Callable[[], Throttle],
+        since: int = Since.STORED_VAT,
     ) -> None:
+        self._since = since
         self._queries = ports.queries
         self._clock = ports.clock
         self._requests = requests
@@ -50,10 +55,10 @@ class UpdateRepair:
 
         A partition can skip versions, so only the command's decision tells which rules it had before.
         """
-        if rules_version < Since.STORED_VAT:
+        if rules_version < self._since:
             return
         decided = await self._queries.decision(command)
-        if decided is not None and decided[0].rules_version >= Since.STORED_VAT:
+        if decided is not None and decided[0].rules_version >= self._since:
             return
         now_ms = self._clock.now_ms()
         await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
@@ -74,6 +79,6 @@ class UpdateRepair:
         await self._queries.sync_reads()  # a former database primary may lack the newest facts
         versions = {head.rules_version for head in await self._queries.heads()}
         with suppress(_LeaseLost):
-            if Fix.VAT_CORRECTIONS.since not in versions:  # a lagging partition requests the repair later
+            if self._since - 1 not in versions:  # a lagging partition requests the repair later
                 await self._repair(pause)
             await self._requests.change(record, record.value, due_ms=_NEVER)

@@ -8,11 +8,12 @@ an `ExportedTicket` or a `TicketOut`.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from veltrix.domain.events.event import Day, EventSpec, Question, QuestionKind, QuestionScope
+from veltrix.domain.events.event import Day, EventSpec, Form, Question, QuestionKind, QuestionScope
+from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.domain.values import attribute_of
 from veltrix.features.registrations.answer_labels import format_answer, labels_for_answers
 from veltrix.features.registrations.metadata import exported_metadata
@@ -87,11 +88,24 @@ def place_cell(name: str, tickets: Sequence[ExportedTicket | TicketOut]) -> str:
     return ";".join(str(value or "").replace(";", " ") for value in values)
 
 
+def answer_column_of(question: Question, language: str) -> tuple[str, str]:
+    """Identify a question's column. A yes under one wording must not appear under another."""
+    return question.key, question.wording(language) if question.kind in YES_OR_NO else ""
+
+
 class ReadableRows:
     """Builds one row per registration, or one per ticket if `by` is "seat". Each of the metadata keys gets a
-    column."""
+    column. If the rows are from several events, `forms` has the form of each."""
 
-    def __init__(self, spec: EventSpec, by: str, metadata_keys: Iterable[str], language: str) -> None:
+    def __init__(
+        self,
+        spec: EventSpec,
+        by: str,
+        metadata_keys: Iterable[str],
+        language: str,
+        forms: Mapping[str, Form] | None = None,
+    ) -> None:
+        self._forms = forms or {}
         self._spec = spec
         self._by_ticket = by == "seat"
         self._language = language
@@ -220,7 +234,16 @@ class ReadableRows:
         key = question.key
         kind = ColumnType.NUMBER if question.kind is QuestionKind.NUMBER else ColumnType.TEXT
 
+        column = answer_column_of(question, self._language)
+        worded_otherwise = {
+            event
+            for event, form in self._forms.items()
+            if all(answer_column_of(asked, self._language) != column for asked in form.questions)
+        }
+
         def cell(row: _Row) -> Any:
+            if question.kind in YES_OR_NO and row.registration.event in worded_otherwise:
+                return None
             answers = row.ticket.answers if self._by_ticket else row.registration.answers or {}
             return format_answer(answers.get(key), labels)
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.values import replace
 from veltrix.features.registrations.exports import RegistrationExports
-from veltrix.features.registrations.readable_rows import ReadableRows
+from veltrix.features.registrations.readable_rows import ReadableRows, answer_column_of
 from veltrix.features.series.records import SeriesStore
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
@@ -79,9 +79,10 @@ class SeriesExportOperations:
         views = [view for view in loaded if view is not None]
         if not views:
             raise Problem("unknown_series")
-        merged_spec = _merge_specs([view.event.spec for view in views])
+        merged_spec = _merge_specs([view.event.spec for view in views], request.language)
         # The export has no metadata columns.
-        readable = ReadableRows(merged_spec, row_kind, (), request.language)
+        forms = {view.event.id: view.event.spec.form for view in views}
+        readable = ReadableRows(merged_spec, row_kind, (), request.language, forms)
         start_column = Column("date", ColumnType.TIME, texts(request.language, "console")["series"]["date"])
         readable.sheet_spec.columns.insert(0, start_column)
         sheet = xlsx_export.Sheet(readable.sheet_spec, self._rows(views, readable))
@@ -99,10 +100,15 @@ class SeriesExportOperations:
                 yield [[starts, *row] for row in rows]
 
 
-def _merge_specs(specs: Sequence[EventSpec]) -> EventSpec:
-    """Return a spec with the ticket types and questions of all occurrences. The latest wording wins."""
+def _merge_specs(specs: Sequence[EventSpec], language: str) -> EventSpec:
+    """Return a spec with the ticket types and questions of all occurrences.
+
+    The latest wording wins, except that each wording of a yes-or-no question stays a question of its own.
+    """
     ticket_types = {ticket_type.key: ticket_type for spec in specs for ticket_type in spec.ticket_types}
-    questions = {question.key: question for spec in specs for question in spec.form.questions}
+    questions = {
+        answer_column_of(question, language): question for spec in specs for question in spec.form.questions
+    }
     last = specs[-1]
     form = replace(last.form, questions=tuple(questions.values()))
     return replace(last, ticket_types=tuple(ticket_types.values()), form=form)

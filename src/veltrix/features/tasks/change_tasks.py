@@ -13,6 +13,7 @@ from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.passes import valid_until_ms, visits_left
 from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.features.messaging.message_schemas import MISSED, Message
+from veltrix.features.series.bookings.unseen_consents import AffectedSeries
 from veltrix.features.series.records import SeriesStore
 from veltrix.features.tasks.kinds import Task, TaskKind
 from veltrix.foundation.records.store import RecordStore
@@ -28,6 +29,7 @@ class ChangeTaskFinder:
     """For each event whose access codes were repaired, the time until which a task reports the repair."""
     vat_repair: VatRepair
     series: SeriesStore
+    unseen_consents: RecordStore[AffectedSeries]
 
     async def find(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         missed = await self.messages.load_current(organizer, lambda record: record.value.reason == MISSED)
@@ -65,6 +67,17 @@ class ChangeTaskFinder:
         if visit_pass is None or visit_pass.status not in ACTIVE or not visits_left(sale, visit_pass):
             return False
         return next_start_ms is None or next_start_ms >= valid_until_ms(sale, visit_pass)
+
+    async def find_consent_tasks(self, organizer: str) -> AsyncIterator[Task]:
+        """Yield a task for each series whose earlier bookings may have consents that nobody saw."""
+        async for record in self.unseen_consents.scan(organizer):
+            if self.ports.clock.now_ms() < record.document.expires_ms:
+                yield Task(
+                    TaskKind.UNSEEN_CONSENTS,
+                    count=record.value.bookings,
+                    values=(record.id, record.value.title),
+                    path=f"/console/series/{record.id}",
+                )
 
     async def find_vat_tasks(self, organizer: str) -> AsyncIterator[Task]:
         """Yield the results of the VAT repair, which concern past events too."""

@@ -94,6 +94,11 @@ def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:
     return str(texts(fmt.language, "faults")[task.values[0]]["remedy"])
 
 
+def _series_title(task: Task, _fmt: Formatter) -> str:
+    _, title = task.values
+    return title
+
+
 def _more_or_less(minor: int, currency: str, fmt: Formatter) -> str:
     words = texts(fmt.language, "console")["difference"]
     return str(words["less" if minor < 0 else "more"].format(amount=fmt.money(abs(minor), currency)))
@@ -177,6 +182,8 @@ class TaskKind(StrEnum):
     # Tickets lack an answer that their type requires, as after a change of type through the API.
     MISSING_ANSWERS = "missing_answers", TaskSpec("/people")
     MISSING_FILES = "missing_files", TaskSpec("/answer-files")
+    # Earlier releases gave one tick to all dates of a booking, however each date worded the consent.
+    UNSEEN_CONSENTS = "unseen_consents", TaskSpec("/console", detail=_series_title)
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)
     # A draw still waits for its public source of randomness, the beacon.
     BEACON_OVERDUE = "beacon_overdue", TaskSpec("/give-up-beacon", urgent=True)

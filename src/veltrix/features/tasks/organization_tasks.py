@@ -107,6 +107,7 @@ class OrganizationTaskFinder:
             self.changes.find(organizer, upcoming),
             self.changes.find_pass_tasks(organizer),
             self.changes.find_vat_tasks(organizer),
+            self.changes.find_consent_tasks(organizer),
         )
         tasks = [task for finder in finders async for task in finder]
         return tasks + [task for view in upcoming for task in self._sale_tasks(view)]

@@ -47,6 +47,7 @@ class ReactionName(StrEnum):
     VAT_CORRECTIONS = "vat_corrections"
     NEW_RULES = "new_rules"
     CODE_REPAIRS = "code_repairs"
+    CONSENTS = "consents"
 
 
 class Backlog(msgspec.Struct):

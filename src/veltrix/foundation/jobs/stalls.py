@@ -51,6 +51,7 @@ class WorkKind(StrEnum):
     SERIES_REPAIR = "series_repair"
     ANSWER_FILE = "answer_file"
     CONSENT = "consent"
+    CONSENT_CHECK = "consent_check"
     REACTION = "reaction"
     WALLET_PASS = "wallet_pass"  # noqa: S105 - a ticket in a phone's wallet
 
@@ -74,6 +75,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.INVITATION: "invitation-review",
     WorkKind.BOUNCES: "bounce_inbox",
     WorkKind.CONSENT: "consent_review",
+    WorkKind.CONSENT_CHECK: "consent_check",
     WorkKind.ANSWER_FILE: "answer_file",
     WorkKind.REACTION: "reaction_backlog",
     WorkKind.SERIES: "series",

@@ -33,7 +33,9 @@ NEVER_NOTIFIED = {"postponed", "practice", "test_account"}
 """Tasks about test payments, which are listed but cause neither a webhook nor a mail."""
 NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
 """Tasks about mail delivery itself, which cause a webhook but no mail."""
-EARLIER_RULES = dict.fromkeys(["repaired_vat", "wrong_invoices", "lost_addresses"], LOSING_RULES)
+EARLIER_RULES = dict.fromkeys(["repaired_vat", "wrong_invoices", "lost_addresses"], LOSING_RULES) | {
+    "unseen_consents": 15
+}
 """The rules version under which a cause begins, if it includes an update."""
 
 

@@ -44,6 +44,7 @@ from veltrix.domain.passes import consumes_visit, is_late_cancellation, pass_ids
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.values import replace
 from veltrix.features.registrations.booked_occurrences import is_same_person
+from veltrix.features.registrations.consents import without_unseen_consents
 from veltrix.features.registrations.register import RegisterHandler
 from veltrix.features.registrations.transfers import follow_transfers
 from veltrix.features.series.records import SeriesStore
@@ -568,12 +569,14 @@ class PassVisits:
     ) -> Envelope:
         """Build the command that registers for the occurrence, with the answers given when the pass was
         bought. Raises `Problem`."""
-        pass_terms = pass_terms_of((await self._event_cache.find(visit.sale)).event.spec, visit_pass)
+        sale = (await self._event_cache.find(visit.sale)).event.spec
+        pass_terms = pass_terms_of(sale, visit_pass)
         if not pass_terms:
             raise Problem("no_card")
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
-        if (person := decrypted.person) is None:
+        if decrypted.person is None:
             raise Problem("person_erased")
+        person = without_unseen_consents(decrypted.person, sale.form, occurrence.event.spec.form)
         choice = visit.choice or VisitIn(visit.date)
         ticket = TicketIn(
             pass_terms[0].visit_ticket_type,

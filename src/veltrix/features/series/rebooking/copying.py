@@ -1,7 +1,8 @@
 """Copies a registration's stored tickets and their holders into a `Register` command for another occurrence.
 
 Personal data is encrypted for one event, so each holder's data is encrypted again under a new key. The data
-was accepted before, and is not validated against the new occurrence's form.
+was accepted before, and is not validated against the new occurrence's form. A consent that this form words
+differently is left out.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from veltrix.domain.events.event import EventSpec, Form
 from veltrix.domain.orders.registration import Registration, Source, Ticket
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Since
+from veltrix.features.registrations.consents import without_unseen_consents
 from veltrix.formats.encoding.encryption import Consent, Person, PersonalData
 from veltrix.formats.encoding.requested_files import files_by_id
 from veltrix.formats.formatting.email_addresses import canonical_email
@@ -34,7 +36,7 @@ class RegistrationCopier:
         self._files = files
 
     async def build_command(
-        self, old: Registration, data: PersonalData, target: CachedEvent, command_id: str
+        self, old: Registration, old_form: Form, data: PersonalData, target: CachedEvent, command_id: str
     ) -> Register:
         """Build the command for the active tickets of `old`, whose decrypted data is `data`."""
         assert data.person is not None, "the order of an erased person is not rebooked"
@@ -52,7 +54,9 @@ class RegistrationCopier:
                 consents=list(_copied_consents(person, old, spec.form)),
                 combined="",
             )
-            return await self._encrypt(copied, target, command_id)
+            return await self._encrypt(
+                without_unseen_consents(copied, old_form, spec.form), target, command_id
+            )
 
         contact = await copy_holder(data.person)
         holders = (data.tickets.get(ticket.number) for ticket in tickets)

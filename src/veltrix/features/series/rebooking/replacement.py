@@ -251,7 +251,9 @@ class Replacements:
         person.instead_of = DateBefore(old_start, person.booked_with_others(old))
         if not awaits_shared_transfer(old):  # otherwise the booking's mails still cover this occurrence
             person.quiet = person.listed = False
-        command = await self._copier.build_command(_with_entry_time(old, slot), decrypted, target, command_id)
+        command = await self._copier.build_command(
+            _with_entry_time(old, slot), old_event.spec.form, decrypted, target, command_id
+        )
         command.payment = payment_method_at(spec, old, self._ports.clock.now_ms()) or UNSET
         if buyer:
             body = _invoice_body(old, decrypted, person, buyer)

@@ -31,6 +31,8 @@ class QuestionView(NamedTuple):
     condition_text: str
     allow_later: bool
     is_for_children: bool
+    variant: str = ""
+    """The suffix of the field's name, if the dates of a booking word the question differently."""
 
     def is_asked(self, chosen: Collection[str]) -> bool:
         """Whether the question applies to a ticket and add-ons of these types."""

@@ -109,7 +109,7 @@ def render_checkout(
         applied=checkout.applied,
         values=values,
         referral=_referral(request, values),
-        errors=checkout.price_errors | errors,
+        errors=checkout.all_errors(errors),
         notice=texts(fmt.language, "pages")[notice] if notice else feedback.obstacle,
         shows_slot_faults=notice == SLOTS_NOTICE,
         is_ordered=notice == "sent_before",  # this form has already placed an order

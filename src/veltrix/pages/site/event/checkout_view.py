@@ -455,6 +455,10 @@ class Checkout:
             if _DETAILS_FIELD.fullmatch(name) and not (name == "s0.category" and has_own_field)
         }
 
+    def all_errors(self, errors: dict[str, str]) -> dict[str, str]:
+        """Return all error messages by form field, given those of the submitted order."""
+        return self.price_errors | errors
+
     @cached_property
     def offers_addons(self) -> bool:
         """Whether the details step lets the buyer assign add-ons to individual tickets.

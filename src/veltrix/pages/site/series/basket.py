@@ -26,7 +26,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec, QuestionScope
 from veltrix.domain.money.pricing import AppliedCode, Quote, QuoteLine, first_step, price_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
@@ -44,11 +44,18 @@ from veltrix.pages.site.common.forms import (
     price_field,
     register_body_from_form,
 )
-from veltrix.pages.site.common.question_view import QuestionView
+from veltrix.pages.site.common.question_view import QuestionView, question_views
 from veltrix.pages.site.common.ticket_types import ON_SALE, TicketTypeView, free_by_pool
 from veltrix.pages.site.event.checkout_view import Checkout, SummaryLine, TicketRow
 from veltrix.pages.site.event.series_page import common_value, course_price
 from veltrix.pages.site.series.booking_section import format_start
+from veltrix.pages.site.series.reworded_questions import (
+    answers_without_variant,
+    distinct_questions,
+    errors_for_variants,
+    fields_for_date,
+    reworded_keys,
+)
 from veltrix.ports.queries import EventView
 
 DATE_PREFIX: Final = "d."
@@ -119,7 +126,10 @@ class Basket(Checkout):
         is_new_code: bool, is_course: bool,
     ) -> None:  # fmt: skip
         chosen = [offer for offer in offers if offer.is_chosen]
+        # All dates count, so that a tick does not move to another wording when the selection changes.
+        self._reworded = reworded_keys(offer.page.questions + offer.page.ticket_questions for offer in offers)
         page_view = _with_terms_of(page_view, [offer.page for offer in chosen])
+        page_view = _with_questions_of(page_view, chosen, self._reworded, fmt)
         super().__init__(view, page_view, values, applied, fmt, is_new_code=is_new_code)
         self._offers, self.is_course = offers, is_course
         self.dates = [self._checkout_of(offer) for offer in chosen]
@@ -209,9 +219,15 @@ class Basket(Checkout):
                 return False
         if self.is_course and len(chosen_events(self.values)) != len(self.dates):
             return False
+        if answers_without_variant(self.values, self._reworded):
+            return False
         shown_minor = whole_number(self.values.get("total", ""))
         has_same_form = self.values.get("form_version") in (None, str(self.page.form_version))
         return has_same_form and (shown_minor is None or self.total_minor <= shown_minor)
+
+    def all_errors(self, errors: dict[str, str]) -> dict[str, str]:
+        questions = self.page.questions + self.page.ticket_questions
+        return errors_for_variants(super().all_errors(errors), questions, self.values)
 
     @property
     def drawn(self) -> dict[str, str]:
@@ -337,13 +353,15 @@ def chosen_events(values: Mapping[str, str]) -> list[str]:
 def booking_body(
     values: Mapping[str, str], events: Sequence[Event], language: str, locale: str
 ) -> BookingBody:
-    """The API request for a form, and for the events that it has chosen. Raises `Problem` invalid_body."""
+    """The API request for a form, and for the translated events that it has chosen. Raises `Problem`."""
     dates, bodies = [], []
-    for event in events:
-        omitted = set(values.get(f"without.{event.id}", "").split())
+    forms = [_questions_of(event.spec, language) for event in events]
+    outdated_answers = answers_without_variant(values, reworded_keys(forms))
+    for event, questions in zip(events, forms, strict=True):
+        omitted = outdated_answers.union(values.get(f"without.{event.id}", "").split())
         steps = values[DATE_PREFIX + event.id].split(_STEP_SEPARATOR, limits.TICKETS_PER_REGISTRATION_MAX)[1:]
         fields = _with_tickets({name: values[name] for name in values.keys() - omitted}, steps, event.spec)
-        body = register_body_from_form(fields, event.spec, language, locale)
+        body = register_body_from_form(fields_for_date(fields, questions), event.spec, language, locale)
         if event is not min(events, key=_date_order):
             body.tickets = [
                 ticket for ticket in body.tickets if not event.spec.is_donation(ticket.ticket_type)
@@ -389,22 +407,30 @@ def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: Event
 
 
 def _with_terms_of(page_view: EventPageView, dates: Sequence[EventPageView]) -> EventPageView:
-    """Return the view with the questions of all `dates`, and the payment methods and terms that they
-    share.
-    """
+    """Return the view with the payment methods and terms that all `dates` share."""
     methods_per_date = [{way.value for way in date.ways_to_pay} for date in dates if date.ways_to_pay]
     ways = next((date.ways_to_pay for date in dates if date.ways_to_pay), [])
     return page_view._replace(
-        questions=_distinct_questions(date.questions for date in dates),
-        ticket_questions=_distinct_questions(date.ticket_questions for date in dates),
         names=any(date.names for date in dates),
         ways_to_pay=[way for way in ways if all(way.value in offered for offered in methods_per_date)],
         returning=common_value([date.returning for date in dates]),
     )
 
 
-def _distinct_questions(forms: Iterable[list[QuestionView]]) -> list[QuestionView]:
-    return list({question.key: question for questions in forms for question in questions}.values())
+def _with_questions_of(
+    page_view: EventPageView, chosen: Sequence[DateOffer], reworded: set[str], fmt: Formatter
+) -> EventPageView:
+    dates = [(format_start(offer.view.event, fmt), offer.page) for offer in chosen]
+    return page_view._replace(
+        questions=distinct_questions([(start, page.questions) for start, page in dates], reworded),
+        ticket_questions=distinct_questions(
+            [(start, page.ticket_questions) for start, page in dates], reworded
+        ),
+    )
+
+
+def _questions_of(spec: EventSpec, language: str) -> list[QuestionView]:
+    return [question for scope in QuestionScope for question in question_views(spec.form, scope, language)]
 
 
 def _encode_start_and_prices(spec: EventSpec) -> str:

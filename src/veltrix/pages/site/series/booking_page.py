@@ -206,9 +206,9 @@ class BookingPages:
         await self._pages.load_event_branding(request, events[0])
         request.use_event_languages(events[0].spec)
         _apply_ticket_choice(values, events[0].spec)
-        body = booking_body(
-            values, events, self._pages.language(request), self._pages.mail_locale(request, events[0])
-        )
+        language, locale = self._pages.language(request), self._pages.mail_locale(request, events[0])
+        translated = [self._pages.translated(request, event) for event in events]
+        body = booking_body(values, translated, language, locale)
         deadline_s = self._ports.clock.monotonic_s() + limits.WAIT_DEFAULT_S
         # Repeating the request with the same identity returns the same booking, so this loop polls it.
         while True:

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from veltrix.domain.facts import NumberedFact
 from veltrix.features.payments.online.reactions import PaymentReactions
+from veltrix.features.privacy.consent_withdrawals import ConsentWithdrawals
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName
 from veltrix.pages.site.event.preloading import EventPreloader
 from veltrix.services.registration.fact_follower import FactFollower
@@ -35,7 +36,12 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         """Schedule repairs and postponed work after a partition has adopted a new version of the rules."""
         repairs = features.repairs
         if adoption.seq > 1:  # a new partition has nothing to repair
-            for repair in (repairs.vat.runner, repairs.postponements.runner, repairs.series):
+            for repair in (
+                repairs.vat.runner,
+                repairs.postponements.runner,
+                repairs.series,
+                repairs.unseen_consents.runner,
+            ):
                 await repair.schedule(adoption.rules_version, adoption.command)
         await payments.check_failures()
         await features.bank_refunds.files.schedule_unreserved_files()
@@ -48,6 +54,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         features.wallet_updates.reaction,
         features.invitations.reviews.reaction,
         features.repairs.codes.reaction,
+        ConsentWithdrawals(base.stores.reactions, base.event_cache, features.mails.news_consents).reaction,
         base.billing.reconciler.reaction,
         base.billing.cancelled_events.reaction,
         base.billing.vat_corrections.reaction,

@@ -576,6 +576,7 @@ class Features:
                 self.repairs.codes.repairs,
                 self.repairs.vat,
                 base.stores.series,
+                self.repairs.unseen_consents.results,
             ),
         )
 

@@ -6,6 +6,7 @@ from veltrix.features.invoices.postponement_repair import PostponementRepair
 from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.features.organizers.code_repairs import CodeRepairs
+from veltrix.features.series.bookings.unseen_consents import UnseenConsents
 from veltrix.features.series.date_follower import DateFollower
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -34,6 +35,9 @@ class RepairParts:
             base.system_commands,
             base.stores.retries,
             jobs.create_throttle,
+        )
+        self.unseen_consents = UnseenConsents(
+            base.ports, base.signer, base.stores.series, base.stores.retries, jobs.create_throttle
         )
         self.series = UpdateRepair(
             WorkKind.SERIES_REPAIR,

@@ -1,0 +1,78 @@
+"""Carries the withdrawal of a consent to the same person's other orders that ask it in the same words.
+
+Ada books six webinars and ticks "Pass my address to Acme" once. When she withdraws on the page of one date, a
+reaction finds her other orders by her address, and withdraws there too. It sends no mail, and nobody waits
+for it, so her link reveals nothing about those orders. Giving a consent never spreads, because anybody can
+order under any address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.values import replace
+from veltrix.features.privacy.address_search import AddressSearch
+from veltrix.features.privacy.news_consents import NewsConsents
+from veltrix.features.registrations.attendee_lookup import Match
+from veltrix.features.registrations.consents import PersonalConsent, personal_consents, withdraw_consent
+from veltrix.formats.encoding.encryption import Person
+from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
+from veltrix.foundation.schemas.personal_data import decrypt_registrations
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
+from veltrix.ports.paging import read_pages
+
+
+class ConsentWithdrawals:
+    def __init__(self, reactions: ReactionStore, event_cache: EventCache, news: NewsConsents) -> None:
+        self._queries = reactions.ports.queries
+        self._vault = reactions.ports.vault
+        self._event_cache = event_cache
+        self._news = news
+        self.reaction = Reaction(ReactionName.CONSENTS, reactions, _edited_registration, self._spread)
+
+    async def _spread(self, organizer: str, registration_id: str) -> None:
+        order = await self._queries.registration(registration_id)
+        if order is None:
+            return
+        form = (await self._event_cache.latest(order.event)).event.spec.form
+        if not form.permissions:
+            return
+        (decrypted,) = await decrypt_registrations(self._vault, [order])
+        withdrawals = [each for each in personal_consents(form, order, decrypted) if each.withdrawn_ms]
+        for email in dict.fromkeys(withdrawal.person.email for withdrawal in withdrawals):
+            for match in await self._orders_of(organizer, email):
+                await self._withdraw_in(match, withdrawals)
+
+    async def _orders_of(self, organizer: str, email: str) -> list[Match]:
+        """Find the address in the events that ask for a consent."""
+        query = EventQuery(organizer, order=EventOrder.ID, having=EventTrait.PERMISSION_QUESTION)
+        search = AddressSearch(self._queries, self._vault, email)
+        pages = read_pages(partial(self._queries.hash_keys, query), "", lambda row: row[0])
+        async for hash_keys in pages:
+            await search.search(hash_keys)
+        return [match for matches in search.matches.values() for match in matches]
+
+    async def _withdraw_in(self, match: Match, withdrawals: Sequence[PersonalConsent]) -> None:
+        """Raises `Problem` if the order has changed meanwhile, so that the reaction is retried."""
+        order = match.registration
+        form = (await self._event_cache.latest(order.event)).event.spec.form
+        changed = dict[int | None, Person]()
+        for consent in personal_consents(form, order, match.decrypted):
+            if ending := next((each for each in withdrawals if each.ends(consent)), None):
+                withdraw_consent(consent.person, consent.key, format_timestamp(ending.withdrawn_ms))
+                changed[consent.ticket_number] = consent.person
+        for ticket_number, person in changed.items():
+            await self._news.save_withdrawal(order, person, ticket_number)
+            order = replace(order, version=order.version + 1)
+
+
+def _edited_registration(numbered: NumberedFact) -> str | None:
+    """Return the id of a registration whose names or answers were edited. Other changes have a reason."""
+    fact = numbered.fact
+    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.registration and not fact.reason:
+        return fact.registration.id
+    return None
