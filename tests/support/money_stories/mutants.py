@@ -47,10 +47,10 @@ class MoneyMutant:
 
 MUTANTS = (
     MoneyMutant(
-        "each member of a group counts as a ticket",
+        "no place counts as taken",
         Law.FIGURES,
-        2003,
-        Patch("veltrix.domain.figures", "item.admits and not item.part_of and", "item.admits and"),
+        2001,
+        Patch("veltrix.domain.figures", "taken += pool_taken", "taken += 0"),
     ),
     MoneyMutant(
         "no ticket counts as used",
