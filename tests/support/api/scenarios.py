@@ -131,7 +131,7 @@ async def registrations(walk):
     await walk.read(
         "getSummary", "getReport", "exportRegistration", "listFacts", "listChanges", "listPayments"
     )
-    await walk.read("exportPerson", "listRefundsDue", query={"email": "ada@example.org"})
+    await walk.read("exportPerson", "getPerson", "listRefundsDue", query={"email": "ada@example.org"})
     for name in "changeNote", "changePreferences", "sendTicketsAgain":
         await walk(name)
     await walk("transferRegistration", BO, CY)
@@ -139,6 +139,8 @@ async def registrations(walk):
     await walk.register("Di", payment="transfer")
     await walk("releaseRegistration")
     await walk("erasePerson", {"email": "di@example.org"}, {"email": "bo@example.org"})
+    await walk.read("listPeople")
+    await walk("erasePersonEverywhere", {"email": "di@example.org"}, {"email": "bo@example.org"})
 
 
 async def applications(walk):

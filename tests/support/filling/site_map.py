@@ -33,6 +33,7 @@ NOT_LINKED = {
     "/console/legal": "a draft leads there while something about the seller is missing",
     "/console/payment-account/check": "needs an account at a provider; test_money_pages.py opens it",
     "/console/payment-account/check/file": "needs a checked account at a provider",
+    "/console/people/erasures/{job}": "an erasure leads there; test_all_people.py opens it",
     "/console/restore": "needs a restored backup",
     "/console/saved-mails": "needs mails that are saved as files; test_meetup_browser.py opens it",
     "/console/saved-mails/{notice}": "needs mails that are saved as files",

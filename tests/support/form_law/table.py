@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 
 ACTIONS = (
-    "(add|cancel|check|choose|copy|create|import|invite|make|preview|settle|start|upload|write).*",
+    "(add|cancel|check|choose|copy|create|erase|import|invite|make|preview|settle|start|upload|write).*",
     "answerApplications|changeFinances.*|changeSuppressions|chosenPeople|keysForm|manageDoors.*|postpone.*",
     "passkeyForm|personAction (?!edit|note).*|saveDays|saveSetting item|saveTickets [txcb]|seriesAction.*",
     "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|signIn.*|teamForm",

@@ -13,12 +13,19 @@ class Growth(NamedTuple):
 
 
 _PERSON = Growth(ROWS, "Each event hashes an address under its own key, so each event's key is read.")
+_NAMES = Growth(STATEMENTS, "It lists the people of all events, whose names it decrypts on first use.")
 
 EXCEPTIONS = {
     "GET /console": Growth(STEPS, "The number of past events is counted in an index."),
     "GET /v1/search": Growth(STATEMENTS, "It searches all events."),
     "GET /v1/facts": Growth(ROWS, "It reads one page of facts, which the short history does not fill."),
+    "GET /v1/people": _NAMES,
+    "GET /console/people": _NAMES,
     "GET /v1/people/export": _PERSON,
+    "GET /v1/people/profile": _PERSON,
+    "GET /console/people/person": _PERSON,
+    "GET /console/people/person/data": _PERSON,
+    "GET /console/people/person/erase": _PERSON,
     "GET /console/events/{event}/people/{registration}/data": _PERSON,
     "SQL GROUP BY terms": Growth(STEPS, "A bank transfer can name any event, so all event ids are read."),
     "task partition/0": Growth(ROWS, "After a start, all command ids are loaded into a Bloom filter."),

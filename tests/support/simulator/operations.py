@@ -36,6 +36,7 @@ SKIPPED_OPERATIONS = {
         "createMembershipList saveMembershipList removeMembershipList addMembership changeMembership "
         "removeMembership uploadMemberships importMemberships"
     ),
+    "submit what `erasePerson` does, for each event": "erasePersonEverywhere",
     "delete what has no orders": "deleteEvent deleteSeries",
     "grant or revoke access": (
         "createKey revokeKey createDoorLink removeDoor changeMember removeMember revokeInvitation "

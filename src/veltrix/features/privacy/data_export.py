@@ -41,7 +41,10 @@ from veltrix.features.privacy.export_schemas import (
     KeptNotice,
     KeptTicket,
     PersonExport,
+    PersonRecord,
+    start_of,
 )
+from veltrix.features.privacy.person_records import PersonRecords
 from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.attendee_lookup import Match, email_matcher
@@ -95,6 +98,7 @@ class PersonalDataExportOperations:
         hashes: AddressHashes,
         bookings: BookingLookup,
         stores: Sequence[PersonalDataStore],
+        records: PersonRecords,
     ) -> None:
         self._queries = queries
         self._vault = vault
@@ -105,6 +109,7 @@ class PersonalDataExportOperations:
         self._hashes = hashes
         self._bookings = bookings
         self._stores = stores
+        self._records = records
 
     @Operation(
         "GET",
@@ -142,7 +147,8 @@ class PersonalDataExportOperations:
                 exports.append(export)
                 subject_events += subject_data
         subject = DataSubject(organizer, email, subject_events, hashes=search.hashes)
-        return await self._response(subject, exports)
+        records = [] if "event" in query else await self._records.of_person(organizer, email)
+        return await self._response(subject, exports, records)
 
     @Operation(
         "GET",
@@ -179,7 +185,7 @@ class PersonalDataExportOperations:
             [event_data for _, event_data in parts],
             by_link=access.link is not None,
         )
-        return await self._response(subject, [export for export, _ in parts])
+        return await self._response(subject, [export for export, _ in parts], records=[])
 
     async def _other_occurrences(
         self, access: RegistrationAccess, email: str
@@ -223,7 +229,9 @@ class PersonalDataExportOperations:
         held_registrations = [registration] if order == order_of(registration) else []
         return await self._export_person(event_data, held_registrations, by_link=True), event_data
 
-    async def _response(self, subject: DataSubject, exports: list[KeptEvent]) -> JsonResponse[PersonExport]:
+    async def _response(
+        self, subject: DataSubject, exports: list[KeptEvent], records: list[PersonRecord]
+    ) -> JsonResponse[PersonExport]:
         organizer, email = subject.organizer, subject.email
         mail_preferences: list[KeptChoice] = []
         bounced = False
@@ -237,9 +245,11 @@ class PersonalDataExportOperations:
             ]
             bounced = bool(await self._notification_ports.deliveries.bounced([(organizer, addresses[0])]))
         now = format_timestamp(self._clock.now_ms())
-        export = PersonExport(organizer, email, now, exports, mail_preferences, bounced)
+        export = PersonExport(organizer, email, now, exports, mail_preferences, bounced, records=records)
         for store in self._stores:
             await store.export(subject, export)
+        for event_export in export.events:
+            event_export.starts_at = start_of((await self._event_cache.find(event_export.event)).event.spec)
         return json_response(
             export,
             headers=[attachment("person.json")],

@@ -7,12 +7,13 @@ she is only a guest in somebody else's registration.
 Each event knows her by a different hash of her address (`person`), so the hash is computed again for
 every event that is found.
 
-Unrelated purchases are not covered, because erasing each is a separate decision for the organizer.
+Unrelated purchases are not covered, because anybody can order under any address. `features/people/erasure.py`
+erases a person from all events.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -77,6 +78,11 @@ class ErasureScopeFinder:
             api_key, email, *await self._find_in_linked_events(cached_event, email)
         )
 
+    async def find_in_events(self, event_ids: Sequence[str], email: str) -> DataSubject:
+        """Find the person in exactly these events, of which there is at least one."""
+        events = [await self._find_in_event(await self._event_cache.find(each), email) for each in event_ids]
+        return await self._subject(email, events)
+
     async def find_without_address(
         self, api_key: ApiKey, cached_event: CachedEvent, sale: Registration
     ) -> ErasureScope:
@@ -108,25 +114,29 @@ class ErasureScopeFinder:
             visible.append(event_data)
             if is_readable:
                 readable_events.append(event_data.cached_event)
-        earlier_emails = {
-            address for event_data in visible for address in await self._earlier_emails(event_data)
-        }
-        subject = DataSubject(
-            requested.cached_event.event.organizer, email, visible, earlier_emails=sorted(earlier_emails)
-        )
-        return ErasureScope(subject, readable_events, inaccessible_count)
+        return ErasureScope(await self._subject(email, visible), readable_events, inaccessible_count)
+
+    async def _subject(self, email: str | None, events: Sequence[SubjectEventData]) -> DataSubject:
+        earlier_emails = set[str]()
+        for event_data in events:
+            earlier_emails.update(await self._earlier_emails(event_data))
+        organizer = events[0].cached_event.event.organizer
+        return DataSubject(organizer, email, events, earlier_emails=sorted(earlier_emails))
+
+    async def _find_in_event(self, cached_event: CachedEvent, email: str) -> SubjectEventData:
+        event_data = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
+        async for registration, _, _ in find_registrations(
+            self._queries, self._vault, Filter(cached_event.event.id), email_matcher(email)
+        ):
+            if registration.person != event_data.person:
+                event_data.guest_registrations.append(registration)
+        return event_data
 
     async def _find_in_linked_events(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
         is_persons_email = email_matcher(email)
-        event_id = cached_event.event.id
-        requested = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
-        async for registration, _, _ in find_registrations(
-            self._queries, self._vault, Filter(event_id), is_persons_email
-        ):
-            if registration.person != requested.person:
-                requested.guest_registrations.append(registration)
-        data_by_event = {event_id: requested}
+        requested = await self._find_in_event(cached_event, email)
+        data_by_event = {cached_event.event.id: requested}
         queue = list(_purchases(requested))
         visited = set[tuple[str, str]]()
         # A breadth-first search: each newly found event adds its purchases to the queue.

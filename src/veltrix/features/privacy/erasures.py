@@ -292,6 +292,21 @@ class ErasureOperations:
         refunds = [refund for event_data in scope.subject.events for refund in event_data.refunds_due()]
         return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible_count or UNSET)
 
+    async def erase_in_events(self, event_ids: Sequence[str], email: str, purpose: str) -> None:
+        """Erase a person from exactly these events. The same `purpose` submits the same commands."""
+        subject = await self._scopes.find_in_events(event_ids, email)
+        cached_events = [event_data.cached_event for event_data in subject.events]
+        await self.erase_in_stores(subject)
+        async with AsyncExitStack() as rotations:
+            hash_by_event = await self._attribute_keys(cached_events, email, trace="", rotations=rotations)
+            for cached_event in cached_events:
+                person = hash_by_event[cached_event.event.id]
+                command = await self._build_erasure_command(cached_event, person)
+                decided = await self._commands.submit_named(cached_event, command, purpose, person)
+                if decided is None or not decided.is_accepted:
+                    raise Problem("unavailable").retry_after(1)
+        await self.erase_in_stores(subject)
+
     async def subjects_of(
         self, cached_event: CachedEvent, erasure: Envelope, addresses: Iterable[str]
     ) -> dict[str, DataSubject]:

@@ -11,12 +11,13 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.events.event import EventSpec
 from veltrix.features.messaging.message_schemas import MessageWords
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.schemas.registration_requests import Buyer
-from veltrix.foundation.schemas.registration_responses import Price, RegistrationOut
+from veltrix.foundation.schemas.registration_responses import Price, RegistrationOut, format_timestamp
 
 
 class KeptDecision(msgspec.Struct):
@@ -198,6 +199,14 @@ class KeptEvent(msgspec.Struct):
     notes: list[KeptNote] = []
     invoices: list[PersonInvoice] = []
     invitation: KeptInvitation | UnsetType = UNSET
+    starts_at: str | None = None
+
+
+def start_of(spec: EventSpec) -> str | None:
+    """Return when an event starts; None if it is postponed or sells passes."""
+    if spec.sells_passes or not spec.has_date():
+        return None
+    return format_timestamp(spec.planned_start_ms())
 
 
 class KeptFile(msgspec.Struct):
@@ -207,8 +216,20 @@ class KeptFile(msgspec.Struct):
     content: bytes | None
 
 
+class PersonRecord(msgspec.Struct):
+    """Something about the person that belongs to no order."""
+
+    kind: str
+    id: str
+    title: str
+    name: str
+    created_at: str
+    last_day: str | None = None
+    details: dict[str, str] = {}
+
+
 class PersonExport(msgspec.Struct):
-    """Everything that is stored about a person. An export by a link has no `mails`."""
+    """Everything that is stored about a person. An export by a link has no `mails` and no `records`."""
 
     organizer: str
     email: str | None
@@ -222,6 +243,7 @@ class PersonExport(msgspec.Struct):
     wallet_devices: list[KeptWalletDevice] = []
     mails: list[KeptMail] = []
     files: list[KeptFile] = []
+    records: list[PersonRecord] = []
 
     def of_event(self, event: str) -> KeptEvent:
         return next(kept for kept in self.events if kept.event == event)

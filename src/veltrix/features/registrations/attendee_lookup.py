@@ -11,9 +11,9 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.features.registrations.scan import scan_registrations
-from veltrix.formats.encoding.encryption import PersonalData
+from veltrix.formats.encoding.encryption import Attendee, Person, PersonalData
 from veltrix.formats.formatting.email_addresses import stored_email_forms
 from veltrix.foundation.records.batches import small_batches
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
@@ -45,6 +45,16 @@ def email_matcher(email: str) -> EmailMatcher:
     return matches
 
 
+def holder_of(decrypted: PersonalData, index: int, ticket: Ticket) -> Person | Attendee | None:
+    """Return the attendee of the ticket at this index of its order, or else the contact. None if erased."""
+    if ticket.number in decrypted.tickets:  # the holder's data is encrypted separately
+        return decrypted.tickets[ticket.number]
+    contact = decrypted.person
+    if contact is not None and index < len(contact.attendees):
+        return contact.attendees[index] or contact
+    return contact
+
+
 def ticket_numbers_of_person(
     registration: Registration, decrypted: PersonalData, matches: EmailMatcher
 ) -> list[int]:
@@ -53,19 +63,10 @@ def ticket_numbers_of_person(
     Attendees have the tickets that name them or were transferred to them; the contact has the remaining ones.
     Add-ons belong to their ticket.
     """
-    person = decrypted.person
     numbers: list[int] = []
     for index, ticket in registration.indexed(registration.tickets_and_donations(with_ended=True)):
-        # `decrypted.tickets` has the holders whose data is encrypted separately; None if erased.
-        if ticket.number in decrypted.tickets:
-            holder = decrypted.tickets[ticket.number]
-            email = None if holder is None else holder.email
-        elif person is None:
-            email = None
-        else:
-            attendee = person.attendees[index] if index < len(person.attendees) else None
-            email = person.email if attendee is None else attendee.email
-        if matches(email):
+        holder = holder_of(decrypted, index, ticket)
+        if holder is not None and matches(holder.email):
             numbers += [item.number for item in registration.with_addons(ticket.number)]
     return numbers
 

@@ -25,6 +25,7 @@ from veltrix.features.tasks.wording import event_label, public_task
 from veltrix.formats.encoding.change_webhooks import PublicTask
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.name_matching import search_words
+from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.cursors import encode_cursor, parse_cursor
@@ -42,6 +43,7 @@ _FOUND_EVENTS_MAX: Final = 20
 _MATCHES_PER_EVENT_MAX: Final = 5
 
 _EVENT_PARAM: Final = QueryParam("event", "Leave out the tasks of other events", {"type": "string"})
+_SERIES_PARAM: Final = QueryParam("series", "Search only the dates of this series", {"type": "string"})
 _SEARCH_PARAM: Final = QueryParam(
     "q",
     "Parts of a name, an address or an answer, or a payment reference",
@@ -98,6 +100,7 @@ class TaskOperations:
     tasks: TaskList
     people: People
     invitations: InvitationStore
+    series: SeriesReader
 
     @Operation(
         "GET",
@@ -141,7 +144,7 @@ class TaskOperations:
         "a page without matches.",
         scope=Scope.READ,
         filters_by_event=True,
-        query=(_SEARCH_PARAM, CURSOR),
+        query=(_SEARCH_PARAM, _SERIES_PARAM, CURSOR),
         returns="The matches, by event",
         problems=("bad_cursor",),
     )
@@ -155,6 +158,9 @@ class TaskOperations:
         if not search_words(text):
             return result
         events = await self._remaining_events(key, cursor or "")
+        if "series" in query:
+            dates = set(await self.series.events_of(key.organizer, query["series"]))
+            events = [event for event in events if event in dates]
         found = await self.people.texts.search(key.organizer, events, text, SEARCH_ALL_S)
         inviting_events = await self.invitations.inviting_events(key.organizer)
         deadline_s = monotonic_s() + SEARCH_ALL_S

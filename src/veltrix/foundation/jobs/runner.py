@@ -67,7 +67,7 @@ _THROTTLE_MAX_S: Final = 0.5
 _DUE_BATCH: Final = 50
 _EXPIRY_BATCH: Final = 500
 _EVENT_DELETED_CODES: Final = ("unknown_event", "unknown_series")
-_PERSONAL_FILTERS: Final = ("q", "answer")
+_PERSONAL_FILTERS: Final = ("q", "answer", "email")
 
 
 class JobStatus(StrEnum):

@@ -49,6 +49,7 @@ SEARCHES: Final[Mapping[str, Callable[[Comparison], AsyncIterator[LaterChange]]]
     "ended memberships": ended_memberships,
     "removed webhook endpoints": later_access.removed_endpoints,
     SUPPRESSIONS: later_privacy.later_suppressions,
+    "records of erased people": later_privacy.erased_records,
     CONSENTS: later_privacy.withdrawn_consents,
     ERASURES: later_privacy.erased_people,  # last, because a withdrawal stores its person's data again
 }

@@ -14,6 +14,7 @@ from veltrix.domain.commands import ErasePerson
 from veltrix.domain.events.event import Form
 from veltrix.domain.orders.payloads import payload_of
 from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
+from veltrix.features.privacy.person_records import erased_addresses
 from veltrix.features.registrations.consents import given_consents, withdraw_consent
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.wire import decode_command
@@ -135,3 +136,21 @@ async def erased_people(comparison: Comparison) -> AsyncIterator[LaterChange]:
         text = f"erase {who} in {view.event.spec.slug if view else envelope.event}"
         origin = comparison.origin_of_command(envelope, "erasePerson")
         yield comparison.removal(envelope.organizer, text, partial(erasures.repeat, envelope), origin)
+
+
+async def erased_records(comparison: Comparison) -> AsyncIterator[LaterChange]:
+    """Yield the erasures for a whole organization, whose records are in no event's log."""
+    from veltrix.services.registration.wiring.personal_data import person_records  # loads all features
+
+    foundation = comparison.session.foundation
+    records = person_records(foundation, comparison.session.features)
+    restored, later = (
+        erased_addresses(documents, foundation.signer, foundation.ports.entropy)
+        for documents in (foundation.ports.documents, surviving(comparison.later.documents))
+    )
+    for organizer in comparison.organizers:
+        async for erasure in later.scan(organizer):
+            if await restored.get(organizer, erasure.id) is None:
+                repeat = partial(records.erase, organizer, erasure.value, erasure.id)
+                origin = Origin(erasure.document.created_ms)
+                yield comparison.removal(organizer, "erase the records of a person", repeat, origin)

@@ -70,7 +70,7 @@ _PATH_PARTS: Final = {
     "Reports": "/summary /report-workbook /{event}/report /{event}/export /sales-report"
     " /sales-report-workbook",
     "Jobs": "/jobs /stalled-work /actions /exports /imports /uploads",
-    "Privacy": "/erasures /refunds-due /people/export /{ref}/export",
+    "Privacy": "/erasures /refunds-due /v1/people /{ref}/export",
 }
 """The parts of a path that make an operation belong to a topic. The first matching topic wins."""
 

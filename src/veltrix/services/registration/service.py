@@ -38,6 +38,7 @@ from veltrix.services.registration.wiring.arguments import argument_loaders
 from veltrix.services.registration.wiring.facts import all_reactions, fact_follower
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Externals, Foundation
+from veltrix.services.registration.wiring.personal_data import organization_erasure
 from veltrix.services.registration.wiring.site import PublicEvents, page_renderer
 from veltrix.services.registration.work_monitor import WorkMonitor
 
@@ -53,7 +54,7 @@ class RegistrationService:
         self.foundation = base = Foundation(externals, settings)
         self.features = features = Features(base)
         self.jobs = features.jobs.runner
-        self.jobs.register(*features.job_kinds())
+        self.jobs.register(*features.job_kinds(), organization_erasure(base, features).job_kind)
         self._probes = ProbeOperations(base.settings, base.submitter, base.state)
         self._middleware = Middleware(
             base.ports, base.stores.suspensions, base.settings, base.state, base.meters
@@ -131,6 +132,7 @@ class RegistrationService:
             "jobs": self.jobs.run(),
             "journal": base.journal.run(self.jobs.create_throttle),
             "erased-people": base.people.forget_erased(),
+            "names": features.names.run(self.jobs.create_throttle),
             "search-texts": write_search_texts(base.ports, base.orders.writer, self.jobs.create_throttle),
             "older-order-rows": refill_older_rows(base.ports, base.orders.writer, self.jobs.create_throttle),
             "order-rows": base.orders.writer.run(self.jobs.create_throttle),

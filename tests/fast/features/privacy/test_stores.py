@@ -45,7 +45,7 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.pages.site.tickets.wallet_updates import WalletPassSerial
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import OPEN, NoticeFilter, NoticeStatus
-from veltrix.services.registration.wiring.personal_data import personal_data_stores
+from veltrix.services.registration.wiring.personal_data import person_record_stores, personal_data_stores
 
 REASON_ONLY_IDS = "has only ids, amounts, times and states"
 REASON_ORGANIZER_DATA = "is about organizers, their members, or what they offer"
@@ -84,6 +84,7 @@ EXEMPT_STORES_BY_REASON = {
         outreach.suppressions
     """,
     "has a keyed hash of the address, to keep mail away after a restore, and expires": "lifted_suppression",
+    "has a keyed hash of the address, to repeat an erasure after a restore, and expires": "erased_address",
     "repeats the ledger's keyed hash of the address while an order is active": "journal.order_rows",
     "has keyed hashes for a day, to protect the owner of the address": "mail-count withheld-receipt",
     "has keyed hashes for 30 days, for the same purpose": "combined-mail lifted-mail-limit",
@@ -114,7 +115,8 @@ def test_every_kind_of_record_and_every_table_is_accounted_for():
     """A new record kind or table needs a `PersonalDataStore`, or an entry in `EXEMPT_STORES_BY_REASON`."""
     service = Platform().service
     stores = personal_data_stores(service.foundation, service.features)
-    registered = [kind for store in stores for kind in store.kinds]
+    record_stores = person_record_stores(service.foundation, service.features)
+    registered = [kind for store in (*stores, *record_stores) for kind in store.kinds]
     declared = " ".join(EXEMPT_STORES_BY_REASON.values()).split()
     assert sorted([*registered, *declared]) == sorted({*record_kinds(), *tables()})
 

@@ -135,6 +135,14 @@ async def reschedule_case(platform):
     assert [row["seats"][0].get("checked_in_at") for row in await registrations(platform, [event])] == [None]
 
 
+async def erasure_case(platform):
+    events = [await platform.open_event() for _ in range(2)]
+    for event in events:
+        await platform.register(event)
+    yield platform.organizer.post("/v1/people/erasures", json={"email": "ada@example.org"})
+    assert [row["erased"] for row in await registrations(platform, events)] == [True, True]
+
+
 async def export_case(platform):
     event = await platform.open_event()
     await platform.register(event)
@@ -233,6 +241,7 @@ CASES_BY_JOB_KIND = {
     "address": email_correction_case,
     "all-dates": booking_cancellation_case,
     "answers": answer_deletion_case,
+    "erasure": erasure_case,
     "export": export_case,
     "import": import_case,
     "invoice_books": accounting_export_case,

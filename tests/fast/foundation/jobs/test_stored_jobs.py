@@ -82,6 +82,7 @@ STORED_JOBS = {
         ),
         ({"do": "decide", "registration": "reg_1", "keep": False, "operation": "returnMoney"}, {"dates": []}),
     ],
+    "erasure": [({"people": {"email": "ada@example.org"}}, {"erased_events": ["evt_1"]})],
     "answers": [({}, {"after": 0})],
     "slot_cancellation": [({"slots": ["tour/1"], "day": None}, {"closed": True, "after": 7})],
     "reschedule": [({"previous_ms": 0}, {"waits": 1, "after": 7})],

@@ -17,6 +17,8 @@ from tests.support.access_kinds import KINDS, REMOVALS, REVOCATIONS, Site
 from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import ALL_STORES, RestoredShop
+from tests.support.person_records import Lockers, install_lockers
+from tests.support.platform import order_body
 from tests.support.stored_kinds import record_kinds, tables
 from veltrix.cli.later_changes import print_lost_access
 from veltrix.domain.commands import ErasePerson
@@ -59,6 +61,7 @@ SEARCH_BY_PLACE = {
     "lifted_suppression": "suppressed addresses",
     "ledger.registrations": "withdrawn consents",
     "vault.keys": "erased people",
+    "erased_address": "records of erased people",
 }
 """The tables and kinds of records that hold access or consent, and the search that compares each."""
 OTHER_PLACES_BY_REASON = {
@@ -225,6 +228,30 @@ async def test_a_removed_credential_of_a_member_stays_removed(kind):
         await running.restore()
         found = [await running.platform.documents.document("acme", kind, name) for name in ("kept", "gone")]
         assert list(map(bool, found)) == [True, False]
+
+
+@in_simulated_time
+async def test_a_restore_repeats_an_erasure_from_all_events_and_records(monkeypatch):
+    install_lockers(monkeypatch)
+    async with installation() as running:
+        site = running.site
+
+        async def has_data(name):
+            person = await site.api("GET", f"/people/profile?email={name}@example.org")
+            return len(person["orders"]), len(person["records"])
+
+        for name in ("ada", "bo"):
+            await Lockers(running.platform.service.foundation).rent(name)
+        for _ in range(2):
+            await site.open_event()
+            await site.api("POST", f"/events/{site.event}/registrations", order_body("Ada"))
+        await running.back_up()
+        assert await has_data("ada") == (2, 1)
+        await site.api("POST", "/people/erasures", {"email": "ada@example.org"})
+        await asyncio.sleep(5)
+        report = await running.restore()
+        await asyncio.sleep(5)
+        assert (await has_data("ada"), await has_data("bo"), report.erasures) == ((0, 0), (0, 1), 2)
 
 
 @in_simulated_time

@@ -30,6 +30,7 @@ from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 
 _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
+_PEOPLE_SECTIONS: Final = ("people",)
 _FINANCE_SECTIONS: Final = ("finances",)
 _TEAM_SECTIONS: Final = ("team", "keys", "changes")
 _SETTINGS_SECTIONS: Final = ("legal", "mail-account", "saved-mails", "suppressions", "webhooks")
@@ -147,6 +148,7 @@ class Navigation:
         links = [Link(labels["events"], "/console", current=section in _EVENT_SECTIONS)]
         if self._member.role is Role.DOOR:
             return links
+        links.append(Link(labels["people"], "/console/people", current=section in _PEOPLE_SECTIONS))
         links.append(Link(self._text["reports"]["title"], "/console/reports", current=section == "reports"))
         links.append(Link(labels["finances"], "/console/finances", current=section in _FINANCE_SECTIONS))
         if not self._member.events:
@@ -162,6 +164,9 @@ class Navigation:
         """
         if event is not None:
             return self._event_header(event)
+        if self._section in _PEOPLE_SECTIONS:
+            tabs = self._people_tabs()
+            return Header(title=self._text["nav"]["people"], tabs=tabs if len(tabs) > 1 else ())
         if self._section in _TEAM_SECTIONS:
             return Header(title=self._text["nav"]["team"], tabs=self._team_tabs())
         tabs = self._organization_tabs()
@@ -275,6 +280,9 @@ class Navigation:
 
     def _organization_tabs(self) -> list[Link]:
         return [self._section_tab(label, path) for path, label in self._text["organizer_tabs"].items()]
+
+    def _people_tabs(self) -> list[Link]:
+        return [self._section_tab(self._text["all_people"]["everybody"], "people")]
 
     def _team_tabs(self) -> list[Link]:
         tabs = [] if self._member.events else [self._section_tab(self._text["nav"]["members"], "team")]

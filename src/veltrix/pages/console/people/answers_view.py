@@ -33,6 +33,7 @@ from veltrix.foundation.schemas.registration_responses import (
 )
 from veltrix.pages.console.common.events import text_of
 from veltrix.pages.console.common.pages import Fields, Visitor
+from veltrix.pages.console.people.privacy_scope import count_other_orders, other_events_notice
 
 QuestionAnswerPairs = list[tuple[str, str]]
 """Questions with their answers as text."""
@@ -168,14 +169,19 @@ async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tupl
     minor_by_currency: dict[str, int] = {}
     for refund in refunds.items:
         minor_by_currency[refund.currency] = minor_by_currency.get(refund.currency, 0) + refund.amount_minor
+    other_events = refunds.other_events or []
     counts = {
-        "erase_others": len(refunds.other_events or ()),
-        "erase_inaccessible": refunds.inaccessible_events,
+        "erase_others": len(other_events),
+        "erase_remaining": await count_other_orders(visitor, email, {event.id, *other_events}),
     }
     texts = visitor.text["person"]
     notes = [texts[name].format(count=count) for name, count in counts.items() if count]
     if event.draw and event.status in ("open", "closed"):
         notes.append(texts["erase_entries"])
+    if visitor.member.events:
+        notes.append(await other_events_notice(visitor))
+    elif counts["erase_remaining"]:
+        notes.append(texts["erase_everywhere"])
     amounts = [visitor.fmt.money(minor, currency) for currency, minor in minor_by_currency.items()]
     return ", ".join(amounts), " ".join(notes)
 

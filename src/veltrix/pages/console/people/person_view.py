@@ -34,6 +34,7 @@ from veltrix.pages.console.people.answers_view import (
 from veltrix.pages.console.people.money_view import documents_view, money_view
 from veltrix.pages.console.people.order import Action, Order, api_path
 from veltrix.pages.console.people.person_rows import status_badge, status_of
+from veltrix.pages.console.people.privacy_scope import person_url
 from veltrix.pages.console.people.warnings import alerts_of
 from veltrix.pages.kit.parts import Badge
 from veltrix.ports.access import Scope
@@ -157,6 +158,8 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
     if has_personal_data and status_of(order.event, registration) == "confirmed":
         href = f"/console/events/{order.event.id}/print?registrations={registration.id}"
         yield Action(visitor.text["print"]["badge"], href, dialog=False, icon="print")
+    if order.view.contact and order.view.contact.email:
+        yield Action(words["all_orders"], person_url(order.view.contact.email), dialog=False, icon="people")
     if has_personal_data:
         yield Action(words["data"], f"{order.path}/data", dialog=False, icon="shield")
     if may_write and order.can_cancel:

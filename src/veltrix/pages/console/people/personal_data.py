@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from urllib.parse import urlencode
 
 from veltrix.features.privacy.export_schemas import KeptEvent, PersonExport
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import RegistrationView
 from veltrix.foundation.web.requests import Sendable
 from veltrix.pages.console.common.events import read_event, ticket_type_titles
-from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
+from veltrix.pages.console.common.pages import Fields, PageGroup, Visitor, console_page
 from veltrix.pages.console.common.seats import seat_labels
 from veltrix.pages.console.people.answers_view import QuestionAnswerPairs, answers_of
 from veltrix.pages.console.people.order import api_path
+from veltrix.pages.console.people.privacy_scope import other_events_notice
 from veltrix.ports.access import Scope
 
 
@@ -38,11 +40,30 @@ class PersonalDataPages(PageGroup):
         if contact is not None and contact.email and not visitor.member.events:
             path = "/v1/people"
             query = {"email": contact.email}
-        if visitor.query.get("format") == "json":
-            return await visitor.api.send("GET", f"{path}/export", query=query)
-        export = await visitor.api.read(PersonExport, f"{path}/export", **query)
-        events = [await _event_data(visitor, event_export) for event_export in export.events]
-        return visitor.page("personal_data.html", event=event, kept=export, events=events)
+        return await _copy_of_data(visitor, f"{path}/export", query, event)
+
+    @console_page("GET", "/people/person/data", "personData", Scope.READ)
+    async def data_by_address(self, visitor: Visitor) -> Sendable:
+        query = {"email": visitor.query.get("email", "")}
+        return await _copy_of_data(visitor, "/v1/people/export", query, event=None)
+
+
+async def _copy_of_data(visitor: Visitor, path: str, query: Fields, event: EventOut | None) -> Sendable:
+    if visitor.query.get("format") == "json":
+        return await visitor.api.send("GET", path, query=query)
+    export = await visitor.api.read(PersonExport, path, **query)
+    events = [await _event_data(visitor, event_export) for event_export in export.events]
+    events.sort(key=lambda data: data.kept.starts_at or "", reverse=True)
+    zones = [data.time_zone for data in events] or ["UTC"]
+    return visitor.page(
+        "personal_data.html",
+        event=event,
+        kept=export,
+        events=events,
+        time_zone=event.time_zone if event else zones[0],
+        json_url=f"?{urlencode(visitor.query | {'format': 'json'})}",
+        scope_notice=await other_events_notice(visitor),
+    )
 
 
 async def _event_data(visitor: Visitor, export: KeptEvent) -> EventData:

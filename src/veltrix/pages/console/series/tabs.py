@@ -13,11 +13,14 @@ from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from veltrix.domain import limits
+from veltrix.features.people.name_search import ticket_code_in
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.passes.sales import PassSaleOut
 from veltrix.features.series.revenue import SeriesSums
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
+from veltrix.features.tasks.operations import SearchResult
+from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import uses_test_payments
@@ -95,33 +98,33 @@ class SeriesTabs(PageGroup):
 
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
     async def people(self, visitor: Visitor) -> HttpResponse:
-        """List the attendees of one page of occurrences, with one row per person."""
+        """List the attendees of one page of occurrences, with one row per person. A search covers all."""
         whole_series = await visitor.enter_series()
         query = visitor.query
         is_past = _is_past(whole_series, query)
-        search = query.get("q", "").strip()
-        page = await _dates(visitor, whole_series, is_past, _ROWS, query.get("cursor", ""))
-        booked = [
-            occurrence
-            for occurrence in page.items
-            if occurrence.status != "cancelled" and (occurrence.taken or occurrence.waiting)
-        ]
+        search = query.get("q", "").strip()[: limits.SEARCH_TEXT_MAX_CHARS]
+        cursor = query.get("cursor", "")
+        if ticket_code_in(search):
+            return visitor.redirect(f"/console/people?{urlencode({'q': search})}")
+        if search:
+            days, next_cursor = await _dates_with_matches(visitor, whole_series, search, cursor)
+        else:
+            days, next_cursor = await _booked_dates(visitor, whole_series, is_past, cursor)
         people = dict[str, PersonRow]()
         is_complete = True
         slot = query.get("slot", "")
-        for occurrence in booked:
+        for event_id, day in days.items():
             orders = await visitor.api.read(
                 RegistrationPage,
-                f"/v1/events/{occurrence.event}/registrations",
+                f"/v1/events/{event_id}/registrations",
                 status=_ACTIVE_STATUSES,
                 q=search,
                 slot=slot,
                 # The occurrences share one budget of orders, which bounds the size of the page.
-                limit=min(limits.PAGE_MAX_ROWS, _SERIES_PEOPLE_ROWS_MAX // len(booked)),
+                limit=min(limits.PAGE_MAX_ROWS, _SERIES_PEOPLE_ROWS_MAX // len(days)),
             )
             # The API may leave `complete` unset, so only False means that the search is partial.
             is_complete = is_complete and orders.next_cursor is None and orders.complete is not False
-            day = visitor.fmt.day(occurrence.start, "UTC", short=True)
             for order in orders.items:
                 _add_order(people, order, day)
         return visitor.page(
@@ -133,7 +136,7 @@ class SeriesTabs(PageGroup):
             slots=await slot_options(visitor, whole_series.model) if whole_series.model else {},
             people=sorted(people.values(), key=lambda person: person.name.casefold()),
             is_complete=is_complete,
-            more=_next_page_url(page.next_cursor, is_past, q=search, slot=slot),
+            more=_next_page_url(next_cursor, is_past, q=search, slot=slot),
         )
 
     @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)
@@ -183,6 +186,32 @@ async def _dates(
     return await visitor.api.read(
         SeriesDatePage, f"{whole_series.api_path}/dates", limit=limit, cursor=cursor, **days
     )
+
+
+async def _booked_dates(
+    visitor: Visitor, whole_series: WholeSeries, is_past: bool, cursor: str
+) -> tuple[dict[str, str], str | None]:
+    """Return the day of each occurrence of a page that has orders, by event id, and the next cursor."""
+    page = await _dates(visitor, whole_series, is_past, _ROWS, cursor)
+    days = {}
+    for occurrence in page.items:
+        if occurrence.event and occurrence.status != "cancelled" and (occurrence.taken or occurrence.waiting):
+            days[occurrence.event] = visitor.fmt.day(occurrence.start, "UTC", short=True)
+    return days, page.next_cursor
+
+
+async def _dates_with_matches(
+    visitor: Visitor, whole_series: WholeSeries, search: str, cursor: str
+) -> tuple[dict[str, str], str | None]:
+    """Like `_booked_dates`, for the occurrences in which a search finds orders, the latest first."""
+    series_id = whole_series.series.id
+    found = await visitor.api.read(SearchResult, "/v1/search", q=search, series=series_id, cursor=cursor)
+    days = {}
+    for matches in found.events:
+        if matches.orders and not matches.cancelled:
+            event = await visitor.api.read(EventOut, f"/v1/events/{matches.event}")
+            days[event.id] = visitor.fmt.day(event.start, event.time_zone, short=True)
+    return days, found.next_cursor
 
 
 def _next_page_url(cursor: str | None, is_past: bool, **query: str) -> str:

@@ -69,6 +69,7 @@ from veltrix.features.payments.online.unaccounted_operations import UnaccountedO
 from veltrix.features.payments.online.webhook_monitor import WebhookMonitor
 from veltrix.features.payments.operations import ManualPaymentOperations
 from veltrix.features.payments.payment_operations import PaymentOperations
+from veltrix.features.people.operations import PeopleOperations
 from veltrix.features.planning.inputs import Setup
 from veltrix.features.planning.operations import PlanOperations
 from veltrix.features.printing.layouts import PrintLayouts
@@ -102,7 +103,13 @@ from veltrix.services.registration.health import ProbeOperations
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
 from veltrix.services.registration.wiring.memberships import membership_handlers
-from veltrix.services.registration.wiring.personal_data import erasure_operations, personal_data_stores
+from veltrix.services.registration.wiring.personal_data import (
+    erasure_operations,
+    organization_erasure,
+    person_lookup,
+    person_records,
+    personal_data_stores,
+)
 from veltrix.services.registration.wiring.site import (
     PublicEvents,
     address_pages,
@@ -483,7 +490,10 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
             hashes,
             base.booked_occurrences,
             personal_data_stores(base, features),
-        )
+            person_records(base, features),
+        ),
+        PeopleOperations(base.ports.queries, base.signer, features.names, person_lookup(base, features)),
+        organization_erasure(base, features),
     ]
 
 

@@ -62,6 +62,7 @@ from veltrix.pages.console.organization.suppressions import SuppressionPages
 from veltrix.pages.console.organization.webhooks import WebhookPages
 from veltrix.pages.console.organization.website import WebsitePages
 from veltrix.pages.console.people.add_person import AddPersonPages
+from veltrix.pages.console.people.all_people import AllPeoplePages
 from veltrix.pages.console.people.answer_files import AnswerFilePages
 from veltrix.pages.console.people.guest_list import GuestListPages
 from veltrix.pages.console.people.invitations import InvitationPages
@@ -92,6 +93,7 @@ from veltrix.services.registration.wiring.foundation import Foundation
 
 _PAGES: Final = (
     # people
+    AllPeoplePages,
     PeoplePages,
     GuestListPages,
     PersonalDataPages,

@@ -48,6 +48,7 @@ from veltrix.features.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.features.payments.online.unaccounted_work import UnaccountedWork
 from veltrix.features.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.features.payments.sales_pauses import SalesPauses
+from veltrix.features.people.name_cache import NameCache
 from veltrix.features.planning.measurements import Measurements
 from veltrix.features.printing.designs import PrintDesigns
 from veltrix.features.privacy.answer_retention import AnswerRetention
@@ -475,6 +476,7 @@ class Features:
     def __init__(self, base: Foundation) -> None:
         self.jobs = JobParts(base)
         self.mails = MailParts(base)
+        self.names = NameCache(base.ports, base.orders)
         self.invoices = _invoices(base)
         self.registrations = RegistrationParts(base, self.invoices)
         self.seat_availability = SeatAvailability(base.ports.queries, base.ports.clock, base.event_cache)
@@ -581,7 +583,7 @@ class Features:
         )
 
     def job_kinds(self) -> list[JobKind[Any, Any]]:
-        """Every kind of job that this process works on."""
+        """The kinds of jobs of these features. The service adds the erasure, which needs all features."""
         series, bulk = self.series, self.bulk
         return [
             series.generator.job_kind,

@@ -11,8 +11,11 @@ from veltrix.features.payments.personal_data import (
     UnaccountedPaymentData,
     UnmatchedPaymentData,
 )
+from veltrix.features.people.erasure import OrganizationErasure
+from veltrix.features.people.lookup import PersonLookup
 from veltrix.features.privacy.erasure_scope import ErasureScopeFinder
 from veltrix.features.privacy.erasures import ErasureOperations
+from veltrix.features.privacy.person_records import PersonRecords, PersonRecordStore
 from veltrix.features.privacy.stores import (
     DirectMailData,
     MessageData,
@@ -33,6 +36,30 @@ def erasure_operations(base: Foundation, features: Features) -> ErasureOperation
         ErasureScopeFinder(base.ports.queries, base.ports.vault, base.event_cache, features.bookings.related),
         personal_data_stores(base, features),
         base.key_rotation,
+    )
+
+
+def person_record_stores(base: Foundation, features: Features) -> list[PersonRecordStore]:
+    """The stores of records about a person that belong to no order."""
+    return []
+
+
+def person_records(base: Foundation, features: Features) -> PersonRecords:
+    return PersonRecords(base.ports, base.signer, person_record_stores(base, features))
+
+
+def person_lookup(base: Foundation, features: Features) -> PersonLookup:
+    return PersonLookup(base.ports, base.event_cache, base.stores.invitations, person_records(base, features))
+
+
+def organization_erasure(base: Foundation, features: Features) -> OrganizationErasure:
+    return OrganizationErasure(
+        base.ports.queries,
+        base.signer,
+        person_lookup(base, features),
+        erasure_operations(base, features),
+        person_records(base, features),
+        features.jobs.runner,
     )
 
 

@@ -78,7 +78,9 @@ class TaskParts:
         )
         watched = WatchedEvents(ports, base.orders, stores.restores)
         self.list = TaskList(ports, base.signer, organization, events, watched)
-        self.operations = TaskOperations(ports, base.settings, self.list, base.people, stores.invitations)
+        self.operations = TaskOperations(
+            ports, base.settings, self.list, base.people, stores.invitations, stores.series
+        )
         self.notifier = None
         if console is not None:
             announcer = NewsAnnouncer(base.settings, console.subscribers, base.record_webhooks)
