@@ -106,12 +106,11 @@ class OtlpSpans:
         except Exception as error:  # an unexpected answer must not end the thread
             _log.debug("spans could not be sent: %s", error)
             sent = False
-        if sent == self._failing:  # log only the first failure and the recovery
-            self._failing = not sent
-            if sent:
-                _log.info("spans reach the collector again")
-            else:
-                _log.warning("spans do not reach the collector; they are dropped until they do")
+        was_failing, self._failing = self._failing, not sent
+        if sent and was_failing:
+            _log.info("spans reach the collector again")
+        elif not sent and not was_failing:
+            _log.warning("spans do not reach the collector; they are dropped until they do")
         return sent
 
 

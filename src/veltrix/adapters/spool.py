@@ -122,6 +122,7 @@ def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool)
     open_files: list[tuple[int, str, str]] = []
     attempts: list[Attempt] = []
     for index, (path, content) in enumerate(mails):
+        # Without `sync`, each file is renamed at once, so all files can use the same temporary name.
         temporary = f"{directory}/.{os.getpid()}-{index if sync else 0}{_TEMPORARY_SUFFIX}"
         try:
             descriptor = _write(directory, temporary, content)

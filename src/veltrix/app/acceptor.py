@@ -54,7 +54,9 @@ class Acceptor:
         self._loop.add_reader(self._listener.fileno(), self._accept)
 
     def _accept(self) -> None:
-        for _ in range(max(1, min(self._backlog, self._free_slots() - len(self._connecting)))):
+        free_slots = self._free_slots() - len(self._connecting)
+        max_accepted = max(1, min(self._backlog, free_slots))
+        for _ in range(max_accepted):
             try:
                 client, _ = self._listener.accept()
             except (BlockingIOError, ConnectionAbortedError):

@@ -145,14 +145,12 @@ class Connections:
         address = connection.client[0] if connection.client else ""
         self._open[connection] = network = client_network(address)
         self._count_by_address[network] += 1
-        if self._count_by_address[network] > self._limits.per_address and not is_in_networks(
-            address, self._trusted
-        ):
+        exceeds_address_limit = self._count_by_address[network] > self._limits.per_address
+        exceeds_total_limit = len(self._open) - self._refused_count > self._limits.total
+        if exceeds_address_limit and not is_in_networks(address, self._trusted):
             if not self._evict_idle(connection, "address", network):
                 self._refuse(connection, "address", "too_many_requests")
-        elif len(self._open) - self._refused_count > self._limits.total and not self._evict_idle(
-            connection, "full"
-        ):
+        elif exceeds_total_limit and not self._evict_idle(connection, "full"):
             self._refuse(connection, "full", "overloaded")
 
     def closed(self, connection: Connection) -> None:
@@ -229,10 +227,15 @@ class Connections:
             return
         elif connection.is_receiving_headers() and waited_s > self._limits.headers_s:
             self._close(connection, "slow", refusal(408))
-        elif waited_s > (_REFUSED_IDLE_S if connection.refused else self._limits.idle_s) and (
-            waited_s > self._limits.proxy_idle_s or connection.refused or not self._is_from_proxy(connection)
-        ):
+        elif self._is_idle_too_long(connection, waited_s):
             self._close(connection)
+
+    def _is_idle_too_long(self, connection: Connection, idle_s: float) -> bool:
+        if connection.refused:
+            return idle_s > _REFUSED_IDLE_S
+        if idle_s <= self._limits.idle_s:
+            return False
+        return idle_s > self._limits.proxy_idle_s or not self._is_from_proxy(connection)
 
     def _is_from_proxy(self, connection: Connection) -> bool:
         """Return whether the peer is a trusted proxy, which may reuse an idle connection at any time."""
@@ -247,11 +250,9 @@ class Connections:
             or unsent != connection.unsent_bytes
             or (connection.is_responding() and not stuck)
         ):
-            connection.last_progress_s, connection.requests_seen, connection.unsent_bytes = (
-                now_s,
-                connection.requests_started,
-                unsent,
-            )
+            connection.last_progress_s = now_s
+            connection.requests_seen = connection.requests_started
+            connection.unsent_bytes = unsent
         return now_s - connection.last_progress_s
 
     def _close(

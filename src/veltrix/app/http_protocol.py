@@ -360,9 +360,10 @@ class HttpProtocol(asyncio.Protocol):
         pairs = self._headers or []
         headers = dict(pairs)
         has_unique_headers = len(headers) == len(pairs)
-        host_header_count = (
-            b"host" in headers if has_unique_headers else sum(name == b"host" for name, _ in pairs)
-        )
+        if has_unique_headers:
+            host_header_count = 1 if b"host" in headers else 0
+        else:
+            host_header_count = sum(name == b"host" for name, _ in pairs)
         if host_header_count > 1 or (not host_header_count and version == "1.1"):
             raise ValueError("the request needs exactly one Host header")
         if parser.should_upgrade():  # `data_received` parses the request again without the upgrade
@@ -475,13 +476,16 @@ class HttpProtocol(asyncio.Protocol):
         """Stop parsing and reject the request. Earlier complete requests still get their responses."""
         self._parser = None
         newest = self._last_exchange
-        if newest is not None and not newest.answered:
-            newest.keep_alive = False
-            if newest.request_complete:
-                return
-        if newest is None or newest.answered or not newest.response_started:
+        if newest is None or newest.answered:
             self.transport.write(refusal(status))
-        self._close_gracefully(immediately=newest is not None and not newest.answered)
+            self._close_gracefully(immediately=False)
+            return
+        newest.keep_alive = False
+        if newest.request_complete:
+            return  # the connection closes after this request's response
+        if not newest.response_started:
+            self.transport.write(refusal(status))
+        self._close_gracefully(immediately=True)
 
     def _close_gracefully(self, *, immediately: bool) -> None:
         """Close the connection. Unless `immediately` is set, first discard input for a short time.

@@ -157,9 +157,9 @@ class LogCheck:
         if self.feed is None:
             return ""
         partition = head.partition
-        cached = self._feed_checks.get(partition)
-        if cached is not None and cached[0] == head.term:
-            return cached[1]
+        checked_term, cached_reason = self._feed_checks.get(partition, (None, ""))
+        if checked_term == head.term:
+            return cached_reason
         published = await self.feed.last_seq(partition)
         # Read the ledger after the feed, because facts are committed before they are published.
         current_head = await self.queries.head(partition)
@@ -179,11 +179,11 @@ class LogCheck:
         Checked once per term.
         """
         partition = head.partition
-        cached = self._record_checks.get(partition)
+        checked_term, cached_reason = self._record_checks.get(partition, (None, ""))
         if not head.last_hash:  # no record of this log is decided
             return ""
-        if cached is not None and cached[0] == head.term:
-            return cached[1]
+        if checked_term == head.term:
+            return cached_reason
         records = await self.log.read(
             partition, head.next_offset - 1, max_records=1, wait_s=limits.READ_WAIT_S
         )

@@ -56,7 +56,9 @@ def notify_systemd(state: str) -> None:
     if not address:
         return
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager, contextlib.suppress(OSError):
-        manager.sendto(state.encode(), address.replace("@", "\0", 1) if address[0] == "@" else address)
+        if address.startswith("@"):  # an abstract socket, whose real name begins with a null byte
+            address = "\0" + address[1:]
+        manager.sendto(state.encode(), address)
 
 
 def http_processes_of(http: Http) -> int:

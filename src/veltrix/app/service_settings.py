@@ -61,7 +61,7 @@ def registration_settings(
     metrics: Metrics,
     halted: Mapping[int, str],
     *,
-    log_problem: Callable[[], str] = str,
+    log_problem: Callable[[], str] = lambda: "",
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple,
     ready_checks: Mapping[str, Callable[[], bool]] | None = None,
 ) -> Settings:

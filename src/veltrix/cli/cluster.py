@@ -105,9 +105,9 @@ def open_or_create_cluster(
             services,
         )
     no_hosts_reason = unavailable_reason() if hosts else ""
-    return LocalCluster.open(
-        directory, Tools.from_environment(), profile and profile.value, 0 if no_hosts_reason else hosts
-    ), no_hosts_reason
+    profile_name = profile.value if profile else None
+    usable_hosts = 0 if no_hosts_reason else hosts
+    return LocalCluster.open(directory, Tools.from_environment(), profile_name, usable_hosts), no_hosts_reason
 
 
 def switch_early_failover(local_cluster: LocalCluster, is_on: bool) -> LocalCluster:
@@ -346,9 +346,8 @@ def _step_reporter() -> Iterator[Callable[[str, int, int], None]]:
     stderr = console(stderr=True)
     if stderr.is_terminal:
         with stderr.status("Starting …") as status_line:
-            yield lambda message, done, total: status_line.update(
-                f"[{done}/{total}] {escape(message)}".replace("[", "\\[", 1)
-            )
+            # The backslash keeps Rich from reading the bracket as markup.
+            yield lambda message, done, total: status_line.update(f"\\[{done}/{total}] {escape(message)}")
         return
     last_message = ""
 
@@ -381,12 +380,12 @@ def _apply_to_nodes(
                 raise typer.BadParameter(
                     f"there is no process {name}; there are {known}", param_hint="NAME"
                 ) from None
-        if past_tense != "restarted" and not (
-            nodes := [node for node in nodes if local_cluster.processes(node)]
-        ):
-            raise ClusterError(
-                f"{', '.join(names)} is not running", "veltrix cluster up starts missing processes"
-            )
+        if past_tense != "restarted":
+            nodes = [node for node in nodes if local_cluster.processes(node)]
+            if not nodes:
+                raise ClusterError(
+                    f"{', '.join(names)} is not running", "veltrix cluster up starts missing processes"
+                )
         action(local_cluster, nodes)
     node_names = [node.name for node in nodes]
     _print_result(as_json, {past_tense: node_names}, f"{past_tense.capitalize()}: {', '.join(node_names)}.")

@@ -194,7 +194,8 @@ def raise_(
     async def advance_epoch(client: EtcdClient) -> int:
         from veltrix.adapters.etcd import raise_epoch
 
-        return await client.run(raise_epoch, client, to, await _reconcile(config, client) or 0)
+        ledger_epoch = await _reconcile(config, client) or 0
+        return await client.run(raise_epoch, client, to, ledger_epoch)
 
     new_epoch = _with_etcd(config, advance_epoch)
     if as_json:

@@ -358,7 +358,7 @@ def _handle_held_notices(config: Config, action: HeldNoticeAction, *, as_json: b
     from veltrix.app.process import run_on_fast_loop
     from veltrix.ops.restoring.restore import resolve_held_notices
 
-    send = None if action is HeldNoticeAction.SHOW else action is HeldNoticeAction.SEND
+    send = None if action is HeldNoticeAction.SHOW else action is HeldNoticeAction.SEND  # None only counts
     count = run_on_fast_loop(resolve_held_notices(config, send=send))
     if as_json:
         print_json({"notices": count, "done": action.value})

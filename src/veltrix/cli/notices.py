@@ -273,12 +273,14 @@ def _build_selection(
     from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
     active_filters = {name: value for name, value in filters.items() if value}
-    for status in set(active_filters.get("statuses", ())) - set(NoticeStatus):
+    if unknown_statuses := set(active_filters.get("statuses", ())) - set(NoticeStatus):
+        status = next(iter(unknown_statuses))
         known = ", ".join(NoticeStatus)
         raise typer.BadParameter(f"{status!r} is not a status; use one of {known}", param_hint="--status")
     if allow_empty and not active_filters:
         return NoticeFilter(organizer=organizer)
-    if not allow_empty and not active_filters.keys() - {"since", "until"}:
+    has_only_time_filters = active_filters.keys() <= {"since", "until"}
+    if has_only_time_filters and not allow_empty:
         raise typer.BadParameter("select notices by id, --organizer, --endpoint or --event")
     return notice_filter_from_body(organizer, request_body(NoticesChosen, active_filters))
 

@@ -189,6 +189,7 @@ def print_startup_banner(
         out.print(Text(f"    {started.sign_in_url}", style="bold"), soft_wrap=True)
     else:
         out.print(Text(f"  Console: {started.url}/console"), soft_wrap=True)
+    # Show the program's full path if the shell would not find it by name.
     name = sys.argv[0] if Path(sys.argv[0]).name == "veltrix" and which("veltrix") is None else "veltrix"
     out.print(Text(f"  For programs: {name} key create --organizer acme{data_option}"), soft_wrap=True)
     _print_banner_foot(out, remarks)

@@ -62,10 +62,10 @@ def add(
 
     row, is_new = with_notification_ports(config, suppress)
     if as_json:
-        _print_json({**row, "new": is_new})
+        print_json({**row, "new": is_new})
         return
     effect = "nothing is sent" if category == "*" else f"no mail of {category} is sent"
-    _print_line(f"{'From now on' if is_new else 'As before,'} {effect} to {email} ({organizer}).")
+    print_line(f"{'From now on' if is_new else 'As before,'} {effect} to {email} ({organizer}).")
 
 
 @app.command("list")
@@ -92,10 +92,10 @@ def list_(
 
     rows = with_notification_ports(config, read) if store_exists(config) else []
     if as_json:
-        _print_json(rows)
+        print_json(rows)
         return
     if not rows:
-        _print_line(f"{organizer} has no suppressed addresses.")
+        print_line(f"{organizer} has no suppressed addresses.")
         return
     from rich.table import Table
 
@@ -129,9 +129,9 @@ def remove(
 
     with_notification_ports(config, unsuppress)
     if as_json:
-        _print_json({"removed": True})
+        print_json({"removed": True})
     else:
-        _print_line(f"{email} gets mail again ({organizer}).")
+        print_line(f"{email} gets mail again ({organizer}).")
 
 
 def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
@@ -147,7 +147,7 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
     raw = sys.stdin.buffer.read(limits.REPORT_MAX_BYTES + 1)
     result = _process_report(config, raw)
     if as_json:
-        _print_json(_to_builtins(result))
+        print_json(_to_builtins(result))
         return
     meaning = {
         "hard": "the mailbox does not exist",
@@ -156,7 +156,7 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
         "delivered": "delivered or delayed",
     }[result.said.value]
     effect = "the address is suppressed now" if result.suppressed else "the address is not suppressed"
-    _print_line(f"{result.notice}: {meaning}{f' ({result.status})' if result.status else ''}; {effect}.")
+    print_line(f"{result.notice}: {meaning}{f' ({result.status})' if result.status else ''}; {effect}.")
 
 
 def _process_report(config: Config, raw: bytes) -> Taken:
@@ -192,13 +192,3 @@ def _to_builtins(value: Any) -> Any:
     import msgspec
 
     return msgspec.to_builtins(value)
-
-
-def _print_json(value: Any) -> None:
-
-    print_json(value)
-
-
-def _print_line(text: str) -> None:
-
-    print_line(text)

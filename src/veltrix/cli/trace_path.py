@@ -118,8 +118,13 @@ def _describe_outcome(decision: Decision) -> str:
     return f"{decision.outcome.value}{refusal}, by rules version {decision.rules_version}"
 
 
+def _last_seq(decision: Decision) -> int:
+    """Return the sequence number of the decision's last fact."""
+    return decision.first_seq + decision.facts - 1
+
+
 def _describe_facts(decision: Decision) -> str:
-    last_seq = decision.first_seq + decision.facts - 1
+    last_seq = _last_seq(decision)
     is_single = decision.facts == 1
     return f"fact {last_seq}" if is_single else f"facts {decision.first_seq} to {last_seq}"
 
@@ -255,17 +260,17 @@ async def _trace_command(
     # `head` is the partition's stored position; `relayed_seq` is the number of its last published fact.
     last_published_seq = head.relayed_seq if head is not None else 0
     trace = CommandTrace(
-        offset,
-        envelope.kind if envelope is not None else "",
-        envelope.id if envelope is not None else "",
-        trace_id_of(record.trace) if record is not None else "",
-        envelope.stamp_ms if envelope is not None else None,
-        record.append_ms if record is not None else None,
-        decision,
-        decision is not None and last_published_seq >= decision.first_seq + decision.facts - 1,
+        offset=offset,
+        kind=envelope.kind if envelope is not None else "",
+        command=envelope.id if envelope is not None else "",
+        trace_id=trace_id_of(record.trace) if record is not None else "",
+        received_ms=envelope.stamp_ms if envelope is not None else None,
+        append_ms=record.append_ms if record is not None else None,
+        decision=decision,
+        published=decision is not None and last_published_seq >= _last_seq(decision),
     )
     if decision is not None:
-        last_seq = decision.first_seq + decision.facts - 1
+        last_seq = _last_seq(decision)
         trace.committed_ms, published_ms = await sources.queries.times(partition, decision.offset, last_seq)
 
         trace.published_ms = published_ms if trace.published and decision.facts else None

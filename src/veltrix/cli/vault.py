@@ -58,7 +58,8 @@ def recover(
     from veltrix.cli.common.output import print_text
     from veltrix.ops.vault_recovery import recover_invoice_keys
 
-    if bool(backup) == bool(database) or (database and not config.clustered):
+    has_one_source = bool(backup) != bool(database)
+    if not has_one_source or (database and not config.clustered):
         raise Failure(
             "one backup is needed", "pass --from DIR, or in a cluster --from-database NAME", ExitCode.USAGE
         )

@@ -63,6 +63,7 @@ def _check_replica(values: Values) -> Conflicts:
         for name in required_by_scheme.get(url.partition(":")[0], ()):
             if values[f"{section}.{name}"] is None:
                 yield (key, f"{section}.{name}"), "the login is incomplete", f"set {section}.{name}"
+        # The destination may also be a local directory.
         if Path(url).is_relative_to(values["data.directory"]):
             yield (key, "data.directory"), "the replica would be lost with the data", "choose another disk"
 
@@ -90,7 +91,8 @@ def _check_mail(values: Values) -> Conflicts:
             "give both, or neither if the server needs no login",
         )
     oauth_keys = ("smtp.microsoft_tenant", "smtp.microsoft_client_id", "smtp.password")
-    if any(values[key] for key in oauth_keys[:2]) and not all(values[key] for key in oauth_keys):
+    uses_oauth = values["smtp.microsoft_tenant"] or values["smtp.microsoft_client_id"]
+    if uses_oauth and not all(values[key] for key in oauth_keys):
         yield (
             oauth_keys,
             "OAuth needs all three",
@@ -210,7 +212,7 @@ def _check_postgres(values: Values) -> Conflicts:
             "set connect_timeout below statement_timeout",
         )
     hosts, vault_hosts = values["postgres.hosts"], values["postgres.vault_hosts"]
-    shares_host = bool(set(hosts) & set(vault_hosts or hosts)) and hosts
+    shares_host = bool(set(hosts) & set(vault_hosts or hosts))
     if shares_host and values["postgres.database"] == values["postgres.vault_database"]:
         yield (
             ("postgres.vault_database", "postgres.database"),

@@ -15,6 +15,7 @@ from veltrix.config import units
 from veltrix.formats.formatting.email_addresses import InvalidAddress, ascii_domain, mailable_email
 
 TYPE_NAMES = {bool: "a boolean", int: "a whole number", float: "a number", str: "text", list: "a list"}
+_DEFAULT_PORTS: Final = {"http": ":80", "https": ":443"}
 
 
 class InvalidSetting(Exception):
@@ -299,10 +300,11 @@ class Url(StringKind):
         if parts.query or parts.fragment or text.endswith(("?", "#")):
             raise InvalidSetting("has a query or a fragment", remedy)
         # Normalize as browsers do (WHATWG URL), because the origin of a passkey is compared with this URL.
-        default_port = {"http": ":80", "https": ":443"}[parts.scheme]
+        default_port = _DEFAULT_PORTS[parts.scheme]
         return f"{parts.scheme}://{parts.netloc.lower().removesuffix(default_port)}{self._path(parts.path)}"
 
     def _path(self, path: str) -> str:
+        """Validate and normalize the path. `PublicUrl` overrides this method to allow one."""
         if path not in ("", "/"):
             raise InvalidSetting("has a path", "remove it")
         return ""
@@ -376,7 +378,6 @@ class Networks:
 
 
 _HOST = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252}[A-Za-z0-9])?|\[[0-9A-Fa-f:.]{2,45}\]")
-_DEFAULT_PORTS: Final = {"http": ":80", "https": ":443"}
 
 
 class _ListKind:

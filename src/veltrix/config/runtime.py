@@ -45,8 +45,9 @@ def apply_assignments(
     problems = list[Problem]()
     for assignment in assignments:
         key, equals, text = (part.strip() for part in assignment.partition("="))
-        problem = _key_problem(key, assignment if not equals else "")
-        if problem is not None:
+        if assignment and not equals:
+            problems.append(Problem(assignment, "", "", "is not an assignment", "write it as KEY=VALUE"))
+        elif (problem := _key_problem(key)) is not None:
             problems.append(problem)
         elif not text:
             values.pop(key, None)
@@ -78,7 +79,7 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
     sections: dict[str, dict[str, Any]] = {}
     problems: list[Problem] = []
     for key, value in values.items():
-        problem = _key_problem(key, malformed_assignment="")
+        problem = _key_problem(key)
         if problem is None:
             setting = SETTINGS[key]
             try:
@@ -105,13 +106,8 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
     return effective_config, problems
 
 
-def _key_problem(key: str, malformed_assignment: str) -> Problem | None:
-    """Return the error for a key that cannot be changed, or None.
-
-    `malformed_assignment` is the operator's input if it had no "=", and is otherwise empty.
-    """
-    if malformed_assignment:
-        return Problem(malformed_assignment, "", "", "is not an assignment", "write it as KEY=VALUE")
+def _key_problem(key: str) -> Problem | None:
+    """Return the error for a key that cannot be changed, or None."""
     if key in CLUSTER_SETTING_KEYS:
         return None
     if key in SETTINGS:

@@ -73,5 +73,5 @@ def show_duration(seconds: float) -> str:
 
 def show_size(size_bytes: int) -> str:
     """A size as it would be written in the configuration."""
-    binary = {unit: factor for unit, factor in SIZE_UNITS_BYTES.items() if unit == "B" or "i" in unit}
+    binary = {unit: SIZE_UNITS_BYTES[unit] for unit in ("B", "KiB", "MiB", "GiB")}
     return "0 B" if size_bytes == 0 else _format_amount(Decimal(size_bytes), binary)

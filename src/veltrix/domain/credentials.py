@@ -22,13 +22,13 @@ from veltrix.domain.identifiers import COMMAND, EVENT, NOTICE, REGISTRATION, id_
 
 _TAG_BYTES: Final = 10
 _ID_BYTES: Final = 16
+_BLOCK_BYTES: Final = 64
+"""The block size of SHA-256, to which HMAC pads its key."""
 LINK_PREFIX: Final = "r1"
 TICKET_LINK_PREFIX: Final = "s1"
 ORDER_LINK_PREFIX: Final = "c1"
 OFFER_PREFIX: Final = "o1"
 PREVIEW_PREFIX: Final = "p1"
-_BLOCK_BYTES: Final = 64
-"""The block size of SHA-256, to which HMAC pads its key."""
 TICKET_PREFIX: Final = "T1"
 _TICKET_NUMBER_CHARS: Final = 7
 """Seven Base32 letters hold 35 bits, which cover the four bytes of a ticket number."""
@@ -106,6 +106,10 @@ def _encode_expiry(until_h: int, *, by_contact: bool) -> bytes:
     return (until_h + flag).to_bytes(4, "big")
 
 
+_GROUPS_MAX: Final = 16
+"""The longest input of `_encode`, in groups of five bytes."""
+
+
 def _spread_steps() -> Iterator[tuple[int, int]]:
     """Yield the (mask, factor) steps of `_encode`, a Base32 encoder three times as fast as `base64`.
 
@@ -127,8 +131,6 @@ def _spread_steps() -> Iterator[tuple[int, int]]:
         lane_bytes //= 2
 
 
-_GROUPS_MAX: Final = 16
-"""The longest input of `_encode`, in groups of five bytes."""
 _SPREAD_STEPS: Final = tuple(_spread_steps())
 _GROUP_SPLITTERS: Final = tuple(struct.Struct("5s" * groups).unpack for groups in range(_GROUPS_MAX + 1))
 """At index n, a function that splits bytes into n groups of five."""
@@ -279,9 +281,9 @@ class Signer:
         return Offer(
             registration,
             number,
-            flagged_hours % _BY_CONTACT_BIT,
+            flagged_hours & ~_BY_CONTACT_BIT,
             raw[-_TAG_BYTES:],
-            by_contact=flagged_hours >= _BY_CONTACT_BIT,
+            by_contact=bool(flagged_hours & _BY_CONTACT_BIT),
         )
 
     def verify_offer(self, offer: Offer, holders: tuple[int, int]) -> bool:

@@ -161,16 +161,16 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
         prior_facts += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     result = _decide(step, state, event, envelope, offset, now_ms)
-    offering = isinstance(envelope.body, ContinuePromotions)  # whether to offer free seats to the waitlist
+    offers_seats = isinstance(envelope.body, ContinuePromotions)  # whether the waitlist gets the free seats
     for fact in result.facts:
         _apply(rules, state, event, fact, now_ms)
-        offering = offering or fact.kind in PROMOTION_TRIGGERS
+        offers_seats = offers_seats or fact.kind in PROMOTION_TRIGGERS
     while result.then is not None:  # a follow-up step that needs the facts applied so far
         follow_up = result.then()
         for fact in follow_up.facts:
             _apply(rules, state, event, fact, now_ms)
         result = StepResult(result.facts + follow_up.facts, result.refusal, result.detail, follow_up.then)
-    promoted = _promote(rules, state, event, now_ms, promotions_left, offering=True) if offering else []
+    promoted = _promote(rules, state, event, now_ms, promotions_left, offering=True) if offers_seats else []
     facts = [*prior_facts, *result.facts, *promoted]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
     decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, result)
@@ -182,7 +182,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     state.decided[envelope.id] = decision
     _advance(state, offset, now_ms)
     is_unfinished = event is not None and (
-        (len(promoted) == promotions_left and _can_promote(state, event, now_ms, offering=offering))
+        (len(promoted) == promotions_left and _can_promote(state, event, now_ms, offering=offers_seats))
         or is_drawing(event.event, now_ms)
     )
     return Judgement(decision, facts, is_unfinished)
@@ -301,10 +301,11 @@ def _first_decision(
         subject = getattr(body, "registration", "") or envelope.event
     elif first_fact.registration is not None:
         subject = first_fact.registration.id
-        second_fact = result.facts[min(1, len(result.facts) - 1)]
-        if second_fact.kind is FactKind.REGISTRATION_RECEIVED and second_fact.registration is not None:
-            # A transferred ticket became a new registration, which its recipient must be able to find.
-            subject = second_fact.registration.id
+        # A transferred ticket becomes a new registration, which its recipient must be able to find. The fact
+        # about that registration follows the fact about the old one.
+        next_fact = result.facts[1] if len(result.facts) > 1 else first_fact
+        if next_fact.kind is FactKind.REGISTRATION_RECEIVED and next_fact.registration is not None:
+            subject = next_fact.registration.id
     else:
         subject = first_fact.event
     return Decision(  # positional arguments take half the time, and every command gets a decision
@@ -336,10 +337,7 @@ def _duplicate_decision(
     """
     is_same_request = original.fingerprint == envelope.fingerprint
     key_id = unused_keys(envelope)
-    if (
-        key_id is not None
-        and key_id.partition(KEY_SEPARATOR)[0] == (original.key_id or "").partition(KEY_SEPARATOR)[0]
-    ):
+    if key_id is not None and _first_key(key_id) == _first_key(original.key_id or ""):
         key_id = None  # the same record, appended twice: its key is in use and belongs to the first decision
     return Decision(
         partition=state.partition,
@@ -357,6 +355,10 @@ def _duplicate_decision(
         fingerprint=envelope.fingerprint,
         original=original.offset,
     )
+
+
+def _first_key(joined_key_ids: str) -> str:
+    return joined_key_ids.partition(KEY_SEPARATOR)[0]
 
 
 def unused_keys(envelope: Envelope) -> str | None:

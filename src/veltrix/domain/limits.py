@@ -209,7 +209,7 @@ ADDONS_PER_TICKET_MAX: Final = 10
 ORDER_ITEMS_MAX: Final = TICKETS_PER_REGISTRATION_MAX * (
     1 + ADDONS_PER_TICKET_MAX + TIMED_ADDONS_PER_TICKET_MAX
 )
-OFFER_DAYS: Final = 14
+OFFER_DAYS: Final = 14  # the least time for accepting the offer of a ticket transfer
 RECENT_REGISTRATION_S: Final = 3_600
 RECENT_REGISTRATIONS_MAX: Final = 5
 NAME_MAX_CHARS: Final = 200
@@ -306,7 +306,7 @@ PROVIDER_RETRY_S: Final = 10
 PROVIDER_TIMEOUT_S: Final = 120.0  # for a whole request, even if its response keeps arriving
 ACCOUNTS_REPLACED_MAX: Final = 20  # former provider accounts whose keys are kept for refunds
 PROVIDER_NOTICE_MAX_BYTES: Final = 100_000
-COMPARED_DAYS: Final = 30
+COMPARED_DAYS: Final = 30  # the default period for comparing payments with the provider's list
 COMPARED_LATER_MS: Final = 60_000  # newer payments may not be in the provider's list yet
 PAYOUT_PAGES_MAX: Final = 50  # pages of a payout that are summed for display; exports have all
 ORGANIZERS_CHECKED_MAX: Final = 100_000  # for failed online refunds, after a start
@@ -549,7 +549,7 @@ BREAKER_PAUSE_S: Final = 10.0
 BREAKER_PAUSE_MAX_S: Final = 3_600.0
 RELAY_PAUSE_MAX_S: Final = 60.0  # all mail waits for the relay, so it is tried more often
 THROTTLED_MAX_S: Final = 3_600.0
-ACTION_PAGE: Final = 500
+ACTION_PAGE: Final = 500  # notices that one step of an admin action handles
 ACTION_IDS_MAX: Final = 1_000
 
 # -- outgoing requests ---------------------------------------------------------------------------
@@ -610,9 +610,9 @@ DRAWN_PER_DECISION: Final = 256
 ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more
 FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + DRAWN_PER_DECISION  # more than any other command has
 SKIPPED_SHOWN: Final = 16
-STAMP_AHEAD_MS: Final = 5_000
+STAMP_AHEAD_MS: Final = 5_000  # how far a command can move log time beyond its sender's clock
 CLOCK_MAX_MS: Final = 32_503_680_000_000  # the year 3000, so that later deadlines are still valid dates
-TIME_BACK_MIN_MS: Final = 10_000
+TIME_BACK_MIN_MS: Final = 10_000  # log time is set back only if it is ahead by more than this
 EVENTS_CACHED: Final = 1_000
 LARGE_EVENT_TICKETS: Final = 2_000  # a partition's new owner loads such an event in the background
 LARGE_EVENTS_PRELOADED: Final = 20  # per partition
@@ -623,7 +623,7 @@ RELAY_BUFFER_MAX: Final = 10_000
 FEED_QUEUE_MAX_BATCHES: Final = 256
 BACKOFF_MIN_S: Final = 0.05
 BACKOFF_MAX_S: Final = 2.0
-BACKOFF_OWNED_S: Final = 0.4
+BACKOFF_OWNED_S: Final = 0.4  # the longest pause between retries for a partition that the process owns
 STANDSTILL_S: Final = 30.0  # longer than `KEEP_GRANT_S`, so that another process could try
 KEEP_GRANT_S: Final = 25.0  # longer than a failover of the ledger: Patroni takes 20 s to miss a node
 DRAIN_MAX_S: Final = 30.0
@@ -730,6 +730,7 @@ def check_relations() -> None:
     assert WEBHOOKS_PER_ENDPOINT_MAX <= WEBHOOKS_CLAIM_MAX <= WEBHOOKS_IN_FLIGHT_MAX
     assert NOTICE_CHUNK <= NOTICE_CLAIM_MAX <= NOTICE_IN_FLIGHT_MAX
     assert KEY_BLOCK <= KEYS_RESERVED_LOW, "a block must not exceed the reserve it refills"
+    # A line has a 64-digit id, a space, a line break and 4 characters per pool. UTF-16 doubles the size.
     assert 2 * (66 + 4 * POOLS_MAX) * DRAW_ENTRIES_MAX < DRAW_LIST_MAX_BYTES, "every list can be verified"
     assert FENCE_WAIT_S < FENCE_HOOK_TIMEOUT_S, "the hook waits for the fence's answer"
     assert FENCE_CHECK_INTERVAL_S + EARLY_FAILOVER_SILENCE_MAX_S < FENCE_CONFIRMED_S, (

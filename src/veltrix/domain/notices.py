@@ -350,7 +350,8 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         return _deduplicate(_transfer_addressees(fact, registration))
     kind = _CONTACT_NOTICES.get(fact.kind)
-    if kind is None or fact.reason in _SILENT_REASONS or fact.ticket_number in fact.together[1:]:
+    is_further_ticket = fact.ticket_number in fact.together[1:]  # the first ticket's fact causes the mails
+    if kind is None or fact.reason in _SILENT_REASONS or is_further_ticket:
         return []
     if registration.booking is not UNSET and fact.kind in _SILENT_IN_BOOKING:
         return []
@@ -365,9 +366,8 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         return _deduplicate(_attendees(fact, registration))
     if fact.reason in _RESEND_REASONS:
         return _resend_addressees(fact, registration)
-    if (
-        fact.kind is FactKind.REGISTRATION_CHANGED and fact.ticket_number is not None
-    ):  # edited via a ticket link
+    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.ticket_number is not None:
+        # An attendee made the change through their ticket's link.
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
             _attendee(kind, registration, ticket)
@@ -420,6 +420,7 @@ def fan_out(fact: Fact) -> NoticeKind | None:
     """
     if fact.kind in _DAY_NOTICES:
         has_days = fact.event_after is not None and fact.event_after.spec.days
+        # In an event with days, a fact that names no day in its `reason` notifies nobody.
         return None if has_days and fact.reason is None else _DAY_NOTICES[fact.kind]
     if only_moved_rows(fact):
         return NoticeKind.SLOT_MOVED
@@ -685,42 +686,45 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
 
 
 def _attendees_of_item(fact: Fact, registration: Registration, number: int | None) -> Iterator[Addressee]:
-    item, ticket = registration.find_item(number), number
+    """Yield the attendees concerned by the item `number`, or by the whole registration if it is None."""
+    item = registration.find_item(number)
+    ticket_number: int | None
     if item is not None and item.addon is not UNSET:
         kind = _ADDON_NOTICES.get(fact.kind)
-        ticket = item.addon.ticket
+        ticket_number = item.addon.ticket
     else:
         kind = _ATTENDEE_NOTICES.get(fact.kind)
+        ticket_number = number
     # A hold lasts minutes while the contact decides or pays online. Attendees are not told of it.
     payment = registration.payment
     is_brief_hold = (payment is UNSET or payment.method is PaymentMethod.ONLINE) and (
         registration.status is RegistrationStatus.HELD or fact.kind in _HOLD_ENDED
     )
     tickets_with_expired_addons = (
-        _expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
+        _tickets_with_expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
     )
-    ticket_numbers = {ticket}
+    ticket_numbers = {ticket_number}
     if (
         fact.kind in (FactKind.REGISTRATION_TICKET_CANCELLED, FactKind.REGISTRATION_MOVED)
         and fact.reason != SEATS_CHANGED
     ):
         ticket_numbers.update(ticket.number for ticket in registration.items if ticket.part_of == number)
     if fact.reason == SEATS_CHANGED and fact.previous is not None:
-        ticket_numbers.update(
-            dict(registration.reserved_seats().items() - fact.previous.reserved_seats().items())
-        )
+        new_seats = registration.reserved_seats().items() - fact.previous.reserved_seats().items()
+        ticket_numbers.update(reseated_number for reseated_number, _ in new_seats)
     for attendee_ticket in registration.items:
         if attendee_ticket.payload is None or (is_brief_hold and attendee_ticket.person is not UNSET):
             continue
+        is_concerned = (
+            attendee_ticket.active if ticket_number is None else attendee_ticket.number in ticket_numbers
+        )
         if attendee_ticket.number in tickets_with_expired_addons:
             yield _attendee(NoticeKind.ADDON_EXPIRED, registration, attendee_ticket)
-        elif kind is not None and (
-            attendee_ticket.active if ticket is None else attendee_ticket.number in ticket_numbers
-        ):
+        elif kind is not None and is_concerned:
             yield _attendee(kind, registration, attendee_ticket)
 
 
-def _expired_addons(registration: Registration) -> frozenset[int]:
+def _tickets_with_expired_addons(registration: Registration) -> frozenset[int]:
     """The tickets that lost an add-on because it was not paid in time."""
     return frozenset(
         ticket.addon.ticket

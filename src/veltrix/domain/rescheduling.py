@@ -228,15 +228,16 @@ class _WindowShift:
             opens_ms = window.opens_ms
         if window.closes_ms is None or window.closes_ms in self._announced_openings_ms:
             return Window(opens_ms, window.closes_ms)
-        if closes_ms <= (self._now_ms or 0) or (
-            self._announced_openings_ms and closes_ms <= self._first_sale_ms(window)
-        ):
+        would_be_over = closes_ms <= (self._now_ms or 0)
+        would_precede_sale = self._announced_openings_ms and closes_ms <= self._first_sale_ms(window)
+        if would_be_over or would_precede_sale:
             closes_ms = min(window.closes_ms, self._spec.remainder().planned_start_ms())
         if self._announced_openings_ms and closes_ms <= (opens_ms or 0):
-            return window
+            return window  # the shifted period would be empty
         return Window(opens_ms, closes_ms)
 
     def _first_sale_ms(self, window: Window) -> int:
+        """Return when both this period and the first sale period of the whole event have opened."""
         return max(window.opens_ms or 0, min((sale.opens_ms or 0 for sale in self._spec.windows), default=0))
 
     def _ticket_type(self, ticket_type: TicketType) -> TicketType:

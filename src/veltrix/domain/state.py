@@ -492,7 +492,7 @@ def _put_entry(event: EventState, old: Registration | None, new: Registration) -
     assert new.entry is not UNSET
     old_entry = UNSET if old is None else old.entry
     was_listed = old_entry is not UNSET and old_entry.listed
-    event.counters.listed_entries += new.entry.listed - was_listed
+    event.counters.listed_entries += int(new.entry.listed) - int(was_listed)
     if old_entry and new.entry.removal and new.entry.removal is not old_entry.removal:
         event.counters.count_removal(new.entry.removal)
     if was_listed and new.status is RegistrationStatus.UNVERIFIED:

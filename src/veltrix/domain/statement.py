@@ -280,11 +280,11 @@ def recorded_amounts(registration: Registration) -> tuple[int, int]:
 def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) -> int:
     """Return the unpaid part of these tickets' prices, which moves with them in a transfer."""
     account = account_of(event.spec, registration)
-    charged_minor, paid_minor = (
-        sum(row.amount_minor for row in rows if row.ticket_number in numbers and row.pot is Pot.PRICE)
-        for rows in (account.charges, account.funds)
-    )
-    return charged_minor - paid_minor
+
+    def prices_minor(rows: Iterable[TicketCharge | Funds]) -> int:
+        return sum(row.amount_minor for row in rows if row.ticket_number in numbers and row.pot is Pot.PRICE)
+
+    return prices_minor(account.charges) - prices_minor(account.funds)
 
 
 def payable_minor(registration: Registration) -> int:

@@ -39,10 +39,10 @@ class WaitlistQueue:
     def __init__(self) -> None:
         self.parties = 0
         self.addons = 0
-        self._needs: dict[str, PoolDemand] = {}
-        self._by_need: dict[PoolDemand, list[tuple[int, str]]] = {}
-        self._per_pool: dict[str, int] = {}
-        self._addons: dict[PoolDemand, int] = {}
+        self._needs: dict[str, PoolDemand] = {}  # by waitlist key
+        self._by_need: dict[PoolDemand, list[tuple[int, str]]] = {}  # sorted (arrival, key) pairs
+        self._per_pool: dict[str, int] = {}  # the number of waiting parties
+        self._addons: dict[PoolDemand, int] = {}  # the number of waiting add-ons
 
     def __len__(self) -> int:
         return self.parties

@@ -254,7 +254,7 @@ def promotions(
     `offering` means that seats have just become free, so any party that fits may take them. Otherwise a
     strict waitlist promotes a party only if none of its pools is short for an earlier party, so that joining
     the waitlist is no way to jump the queue. With `readmit`, a party's add-ons are promoted together with it.
-    More promotions may be due once the caller has applied the facts.
+    See `_fitting_needs` for `as_planned`. More promotions may be due once the caller has applied the facts.
     """
     if not (fitting := _fitting_needs(event, now_ms, as_planned=as_planned)):
         return []
@@ -315,8 +315,8 @@ def _with_available_addons(
             need = event.need_of((ticket.kind,))
             awaited_pools = {
                 pool
-                for other_need, head in heads.items()
-                if head[0] < party.arrival
+                for other_need, (other_arrival, _) in heads.items()
+                if other_arrival < party.arrival
                 for pool, _ in other_need
             }
             if (

@@ -57,6 +57,9 @@ _TIMEOUT_S: Final = 300.0
 _ORGANIZER: Final = "demo"
 _MARKER_FILE: Final = "veltrix-demo"
 _EXIT_INTERRUPTED: Final = 130
+_MAIL_HEADERS: Final = ("From", "To", "Subject", "Date", "Message-ID", "Content-Language")
+_MAIL_LINES: Final = 12
+_LABEL_WIDTH: Final = 9
 
 
 @dataclass(slots=True)
@@ -119,8 +122,8 @@ def run_demo(
                 _wait_until_interrupted(platform)
             return result.verdict.exit_code
     except KeyboardInterrupt:
-        _print_step(progress_console, "Stopped", "before completion" if not keep else "on request")
-        return _EXIT_INTERRUPTED if not keep else 0
+        _print_step(progress_console, "Stopped", "on request" if keep else "before completion")
+        return 0 if keep else _EXIT_INTERRUPTED
     except (ClientError, PlatformError, OSError) as error:
         failure = Verdict("FAIL", str(error))
         if as_json:
@@ -322,11 +325,6 @@ def _wait_until_interrupted(platform: LocalPlatform) -> None:
         time.sleep(0.2)
 
 
-_HEADERS: Final = ("From", "To", "Subject", "Date", "Message-ID", "Content-Language")
-_MAIL_LINES: Final = 12
-_LABEL_WIDTH: Final = 9
-
-
 def print_sample_visit(report: BrowserReport, spool: Path, console: Console) -> None:
     """Print one visit from the first request to the mail, preferring one with tickets and an ASCII name."""
     attempts = {attempt.person: attempt for attempt in report.orders.history.attempts}
@@ -375,7 +373,7 @@ def _mails(spool: Path, attempt: Attempt) -> Iterator[tuple[str, str]]:
     for path in mails_of(spool, attempt.email):
         mail = message_from_bytes(path.read_bytes(), EmailMessage, policy=default)
         yield "mail", str(path)
-        for name in _HEADERS:
+        for name in _MAIL_HEADERS:
             if mail[name]:
                 yield "", f"{name}: {mail[name]}"
         text = mail.get_body(("plain",))

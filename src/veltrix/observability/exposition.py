@@ -92,7 +92,7 @@ class _SummedProcessCollector(Collector):
         """Return the process metrics, summed over all processes."""
         metrics = list(ProcessCollector(registry=None).collect())
         for pid in self._other_pids():
-            # The library expects a function that returns the process id.
+            # The library expects a function that returns the process id, as `partial(int, pid)` does.
             other_metrics = ProcessCollector(pid=partial(int, pid), registry=None).collect()
             values = {sample.name: sample.value for metric in other_metrics for sample in metric.samples}
             for metric in metrics:
@@ -108,7 +108,9 @@ class _SummedProcessCollector(Collector):
 class Page:
     """The `/metrics` page of a process. `others` returns the ids of further processes that it covers."""
 
-    def __init__(self, families: Iterable[AnyFamily], others: Callable[[], Iterable[int]] = tuple) -> None:
+    def __init__(
+        self, families: Iterable[AnyFamily], others: Callable[[], Iterable[int]] = lambda: ()
+    ) -> None:
         self._writers = [_FamilyWriter(family) for family in families]
         self._process = CollectorRegistry(auto_describe=False)
         self._process.register(_SummedProcessCollector(others))

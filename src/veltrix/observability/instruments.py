@@ -49,7 +49,7 @@ def decades(first: float, last: float, steps: tuple[float, ...]) -> tuple[float,
     """Bucket bounds: the steps times each power of ten from `first` to `last`."""
     bounds: list[float] = []
     power = first
-    while power < last * 0.999:
+    while power < last * 0.999:  # the factor allows for rounding errors in `power`
         bounds += [float(f"{power * step:.6g}") for step in steps]
         power *= 10
     return (*(bound for bound in bounds if bound < last), last)

@@ -189,10 +189,10 @@ class EngineMetrics:
             self._unlisted_brokers.discard((client, broker))
             for family, value in zip(others, statistics[1:], strict=True):
                 family.child(client, broker).set(value)
-        for labels, child in up.items():
-            if labels[0] == client and labels[1] not in figures.brokers:
+        for (known_client, broker), child in up.items():
+            if known_client == client and broker not in figures.brokers:
                 child.set(0)
-                self._unlisted_brokers.add(labels)
+                self._unlisted_brokers.add((client, broker))
 
     def lease(self, margin_s: Callable[[], float], lost: Callable[[], int]) -> None:
         """Register the remaining lease time and the number of lost leases."""
@@ -400,8 +400,9 @@ class Metrics(EngineMetrics):
             )
             if len(self._request_metrics) < 10_000:
                 self._request_metrics[key] = counter_and_histogram
-        counter_and_histogram[0].value += 1.0
-        counter_and_histogram[1].observe(seconds)
+        counter, histogram = counter_and_histogram
+        counter.value += 1.0
+        histogram.observe(seconds)
 
     def page_sent(self, outcome: str) -> None:
         self._pages.child(outcome).add()

@@ -116,9 +116,9 @@ class Tracer:
         The value is cached until the wall clock jumps, so that the spans of a trace line up.
         """
         if self._clock is not None:
-            now_ns = self._clock.now_ms() * 1_000_000 - round(self._clock.monotonic_s() * 1e9)
-            if abs(now_ns - self._epoch_ns) > _CLOCK_JUMP_NS:
-                self._epoch_ns = now_ns
+            current_epoch_ns = self._clock.now_ms() * 1_000_000 - round(self._clock.monotonic_s() * 1e9)
+            if abs(current_epoch_ns - self._epoch_ns) > _CLOCK_JUMP_NS:
+                self._epoch_ns = current_epoch_ns
         return self._epoch_ns
 
     def should_sample(self, random: bytes, caller_sampled: bool) -> bool:
@@ -126,11 +126,10 @@ class Tracer:
 
         `caller_sampled` is its header's sampled flag.
         """
+        is_requested = caller_sampled and self._trust_callers
         if not self._sample_threshold:
-            return caller_sampled and self._trust_callers
-        return int.from_bytes(random, "big") < self._sample_threshold or (
-            caller_sampled and self._trust_callers
-        )
+            return is_requested
+        return int.from_bytes(random, "big") < self._sample_threshold or is_requested
 
     def sampled_context(self, header: str) -> Traceparent | None:
         """The context of a header if it is sampled, else None."""

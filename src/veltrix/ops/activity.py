@@ -33,7 +33,8 @@ class Activity:
     """The targets of the first few uses: what they changed or created."""
 
     def __str__(self) -> str:
-        targets = [*self.targets, "…"] if self.count > len(self.targets) > 0 else self.targets
+        has_omitted_targets = bool(self.targets) and self.count > len(self.targets)
+        targets = [*self.targets, "…"] if has_omitted_targets else self.targets
         author = self.by if self.name == self.by else f"{self.name} ({self.by})"
         changes = " ".join([f"{self.count:,} ×", self.operation, *targets])
         event = f" in {self.event}" if self.event else ""

@@ -144,6 +144,7 @@ async def _replay_and_compare(
         except (Rejected, WireError, LookupError) as error:
             return AuditReport(reason=f"the decisions and facts from before this log are damaged: {error!r}")
     row = await anext(stored_rows, None)
+    # The rows of `partitions` come first. After this loop, `row` is the first row of the other tables.
     partition_rows: list[Row] = []
     while row is not None and row[0] == "partitions":
         partition_rows.append(row)
@@ -188,14 +189,15 @@ def _without_losable_vat(row: Row | None, losses: VatLosses) -> Row | None:
 
 async def _compare_all(
     report: AuditReport,
-    first: Row | None,
+    first_stored_row: Row | None,
     stored_rows: AsyncIterator[Row],
     replayed_rows: AsyncIterator[Row],
     total: int,
     step: Step,
     losses: VatLosses,
 ) -> None:
-    row = first
+    """Compare the remaining rows up to the first difference. `stored_rows` follows `first_stored_row`."""
+    row = first_stored_row
     done = report.partitions
     while True:
         replayed_row = await anext(replayed_rows, None)

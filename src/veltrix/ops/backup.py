@@ -134,15 +134,16 @@ async def _back_up(
             for directory in created:
                 shutil.rmtree(directory, ignore_errors=True)
             raise
+    keys_directory, backup_directory = created[0], created[-1]
     removed = 0
-    if not (created[-1] / _FAILED_AUDIT).exists():
-        record_latest_backup(config.data.directory, created[-1].absolute())
+    if not (backup_directory / _FAILED_AUDIT).exists():
+        record_latest_backup(config.data.directory, backup_directory.absolute())
         if keep is not None:
             removed = _remove_old(parents, keep)
     size = sum(
         file.stat().st_size for directory in created for file in directory.rglob("*") if file.is_file()
     )
-    return BackupReport(created[-1], created[0], size, removed, report)
+    return BackupReport(backup_directory, keys_directory, size, removed, report)
 
 
 def record_latest_backup(data: Path, backup: Path) -> None:
@@ -298,16 +299,18 @@ def _remove_unfinished(parents: list[Path], *, include_legacy: bool) -> None:
     for parent in parents:
         for name, directory in list(_backups(parent)):
             if directory.name.endswith(INCOMPLETE):
-                if _in_use(directory):
-                    continue
-            elif (
-                not include_legacy
-                or (directory / MANIFEST_FILE).exists()
-                or not (directory / "ledger.db").exists()
-            ):
+                is_abandoned = not _in_use(directory)
+            else:
+                is_abandoned = include_legacy and _has_data_without_manifest(directory)
+            if not is_abandoned:
                 continue
+            is_data_parent = parent == parents[-1]  # removing the data also removes its keys
             with suppress(OSError):  # it may belong to another user; continue with the backup
-                _remove(parents if parent == parents[-1] else [parent], name)
+                _remove(parents if is_data_parent else [parent], name)
+
+
+def _has_data_without_manifest(directory: Path) -> bool:
+    return not (directory / MANIFEST_FILE).exists() and (directory / "ledger.db").exists()
 
 
 def _in_use(directory: Path) -> bool:

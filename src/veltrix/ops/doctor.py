@@ -122,7 +122,7 @@ async def examine_all(
         add(await examine_early_failover(config))
         add(await examine_maintenance(config))
     else:
-        disk_ok = not config.data.directory.is_dir() or add(_check_disk(config.data.directory))
+        disk_ok = add(_check_disk(config.data.directory)) if config.data.directory.is_dir() else True
         has_data = add(_check_data_directory(config)) and disk_ok
         if has_data:
             add(await examine_progress(config))
@@ -160,9 +160,9 @@ def _engine_results(findings: Sequence[Finding]) -> list[CheckResult]:
     unavailable = {
         finding.code.partition("_")[0] for finding in findings if finding.code in _UNAVAILABLE_CODES
     }
-    available = [
-        name for code, name in _ENGINES.items() if code not in unavailable and "clients" not in unavailable
-    ]
+    available = [name for code, name in _ENGINES.items() if code not in unavailable]
+    if "clients" in unavailable:  # from `clients_missing`: without the libraries, no engine was checked
+        available = []
     # Omit the finding that `veltrix_owner` is too privileged: the operator is meant to log in with that role.
     # `veltrix config check` reports a service that uses it.
     results = results_from_findings(

@@ -190,10 +190,9 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
     if entry.listed and (draw.progress is None or registration_id in draw.listed_entries):
         draw.listed_entries[registration_id] = entry
     elif draw.progress is None:
-        if (
-            draw.listed_entries.pop(registration_id, None)
-            and registration.status is not RegistrationStatus.UNVERIFIED
-        ):
+        # The list is still open. An entry that must verify its address again may return to the list.
+        was_listed = draw.listed_entries.pop(registration_id, None) is not None
+        if was_listed and registration.status is not RegistrationStatus.UNVERIFIED:
             draw.removed_count += 1
     elif draw.progress.finished_ms is None and entry.listed != (registration_id in draw.listed_entries):
         yield f"{registration_id} joined or left the list after closing"

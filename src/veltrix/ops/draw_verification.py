@@ -177,7 +177,8 @@ def verify(
     if proof.secret is not None:
         is_committed = protocol.commitment(proof.secret, proof.chain_hash) == proof.commitment
         faults[Check.COMMITMENT] = "" if is_committed else "the secret does not match the commitment"
-        if proof.signature is not None or (proof.chain_hash is not None and proof.given_up_at is None):
+        needs_signature = proof.chain_hash is not None and proof.given_up_at is None
+        if proof.signature is not None or needs_signature:
             faults[Check.SIGNATURE] = _signature_fault(proof, public_key)
     is_test = proof.signature is not None and public_key != protocol.QUICKNET.public_key
     result = Verification(weaknesses=weaknesses_of(proof, is_test=is_test), late_ms=late_ms(proof))
@@ -268,7 +269,9 @@ def _round_fault(proof: DrawProof) -> str:
     if proof.chain_hash != protocol.QUICKNET.chain_hash:
         return "the beacon is not drand's quicknet"
     expected = protocol.round_after(closed_ms)
-    if proof.protocol != protocol.VERSION_1 and (round_chosen_ms or proof.given_up_at is None):
+    # After version 1, the round is chosen later, unless the organizer gives up the beacon before that.
+    was_given_up_before_choice = proof.given_up_at is not None and not round_chosen_ms
+    if proof.protocol != protocol.VERSION_1 and not was_given_up_before_choice:
         if proof.round is None and proof.secret is None:
             return ""  # no round is chosen until a drand server (relay) responds
         if proof.latest_round is None or round_chosen_ms < closed_ms:

@@ -102,8 +102,9 @@ class _DerivedJournal:
                 self._series_by_event[event.id] = event.spec.series.id
         for row in batch.rows:
             self.organizers.add(row.organizer)
-            if isinstance(row.row, Entry) and Pot.TRANSIT in (row.row.from_pot, row.row.to_pot):
-                await self._add_move(relevant_facts[row.seq], row, row.row)
+            entry = row.row  # a charge, or a movement of money (`Entry`)
+            if isinstance(entry, Entry) and Pot.TRANSIT in (entry.from_pot, entry.to_pot):
+                await self._add_move(relevant_facts[row.seq], row, entry)
 
     async def _balance(
         self, partition: int, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]
@@ -116,7 +117,8 @@ class _DerivedJournal:
         newest: dict[str, Registration] = {}
         for fact, registration in changes:
             key = _SUMS + registration.id
-            if key in stored or key in newest or registration.has_price() or concerns_journal(fact):
+            is_tracked = key in stored or key in newest
+            if is_tracked or registration.has_price() or concerns_journal(fact):
                 newest[key] = registration
         self.report.registrations += len(newest) - len(stored)
         sums = defaultdict(Sums, {key: Sums(_decode_sums(state)) for key, state in stored.items()})

@@ -63,19 +63,21 @@ class VatLosses:
 
     async def first_difference(self, changes: Changes) -> tuple[str, int] | None:
         """Return the event and offset of the first command whose different result a loss may explain."""
-        new = {row.event.id for row in changes.events if self._can_lose(row.event, changes.partition)}
+        events_at_risk = {
+            row.event.id for row in changes.events if self._can_lose(row.event, changes.partition)
+        }
         commands = [
             (decision.event, decision.offset)
             for decision in changes.decisions
-            if decision.event in self.events or decision.event in new
+            if decision.event in self.events or decision.event in events_at_risk
         ]
         if not commands or len(self._unexplained) >= _REPLAY_DIFFERENCES_MAX:
             return None
         count = len(changes.facts)
+        last_seq_before_batch = changes.next_seq - count - 1
         try:
-            facts = await self._read_original_facts(
-                changes.partition, changes.next_seq - count - 1, count + 1
-            )
+            # Read one more fact, in case the last command originally had more facts than in the replay.
+            facts = await self._read_original_facts(changes.partition, last_seq_before_batch, count + 1)
         except WireError:
             return None  # the caller's comparison reports the damaged fact
         original, replayed = _by_command(facts), _by_command(changes.facts)

@@ -203,6 +203,7 @@ class GuestList:
             registration.person,
             *(ticket.person for ticket in registration.guests() if ticket.person),
         ]
+        # An order that has only donations left keeps its invitation's number in `donor_invitation`.
         if invitation := registration.invitation or (has_returned_all and registration.donor_invitation):
             keys.append(str(invitation))
         for key in keys:

@@ -152,11 +152,10 @@ def _listed_step(spec: EventSpec, key: str, listed: Collection[str]) -> str:
 
 def _held_items(registration: Registration, ticket_numbers: Collection[int] | None) -> list[Ticket]:
     """Return the reader's tickets with their add-ons, without add-ons that wait for a place or a payment."""
-    numbers = {
-        ticket.number
-        for ticket in registration.tickets()
-        if (not ticket.is_transferred if ticket_numbers is None else ticket.number in ticket_numbers)
-    }
+    if ticket_numbers is None:  # the reader is the order's contact
+        numbers = {ticket.number for ticket in registration.tickets() if not ticket.is_transferred}
+    else:
+        numbers = {ticket.number for ticket in registration.tickets() if ticket.number in ticket_numbers}
     return [
         item
         for item in registration.places()

@@ -64,11 +64,11 @@ class DrandRelays:
                 except Unavailable as error:
                     failures.append(f"{url} {error}")
                     continue
-                claimed = _Round(
-                    fetched.round if requested == "latest" else requested, fetched.signature.lower()
-                )
-                if await asyncio.to_thread(self._is_valid, claimed.round, claimed.signature):
-                    return claimed
+                # Verify against the requested round, so that a relay cannot substitute another one.
+                round_number = fetched.round if requested == "latest" else requested
+                signature = fetched.signature.lower()
+                if await asyncio.to_thread(self._is_valid, round_number, signature):
+                    return _Round(round_number, signature)
                 failures.append(f"{url} sent a wrong signature")
         raise Unavailable(f"no relay of drand has round {requested}: {'; '.join(failures)}")
 

@@ -69,9 +69,8 @@ def plan_assignment(
     deficits = {
         name: share[name] - planned_counts[name] for name in members if share[name] > planned_counts[name]
     }
-    to_hand_over = _partitions_to_hand_over(
-        me, members, owners, leaving, owned_counts[me] - len(leaving) - share[me], deficits
-    )
+    surplus = owned_counts[me] - len(leaving) - share[me]
+    to_hand_over = _partitions_to_hand_over(me, members, owners, leaving, surplus, deficits)
     return Plan(tuple(to_acquire), tuple(to_hand_over))
 
 
@@ -80,7 +79,7 @@ def _shares(members: Mapping[str, Member], owned_counts: Mapping[str, int]) -> d
     partitions = frozenset().union(*(member.wanted_partitions for member in members.values()))
     base_share, remainder = divmod(len(partitions), len(members))
     ranked_members = sorted(members, key=lambda name: (-owned_counts[name], members[name].join_revision))
-    return {name: base_share + (rank < remainder) for rank, name in enumerate(ranked_members)}
+    return {name: base_share + (1 if rank < remainder else 0) for rank, name in enumerate(ranked_members)}
 
 
 def _partitions_to_hand_over(

@@ -28,6 +28,8 @@ from veltrix.ports.errors import Unavailable
 
 _ASSUME_ALIVE_S: Final = 1.0
 """How long an endpoint is assumed to be alive after its last response."""
+_LONG_AGO_S: Final = -_ASSUME_ALIVE_S
+"""A time of the last response that makes `call_once` check the endpoint first."""
 _HAS_LEADER: Final = ("hasleader", "true")
 """gRPC metadata that makes an etcd member without a leader fail instead of serving stale data."""
 
@@ -42,7 +44,7 @@ class Caller:
         self._settings = settings
         self._endpoints = [Endpoint(address, credentials) for address in settings.endpoints]
         self._current_index = 0
-        self._last_response_s = -_ASSUME_ALIVE_S
+        self._last_response_s = _LONG_AGO_S
         self._token = ""
         self._login_lock = threading.Lock()
 
@@ -93,7 +95,7 @@ class Caller:
                 self.fail_over(endpoint)
             except BaseException:
                 if not repeatable:
-                    self._last_response_s = -_ASSUME_ALIVE_S
+                    self._last_response_s = _LONG_AGO_S
                 raise
             else:
                 self._last_response_s = time.monotonic()

@@ -167,9 +167,12 @@ def _clock_ahead_s(settings: EtcdSettings, address: str) -> float | None:
         return None
     finally:
         connection.close()
-    if server_time_s > received_s:
-        return server_time_s - received_s
-    return min(0.0, server_time_s + _DATE_HEADER_RESOLUTION_S - sent_s)
+    # The server read its clock between `sent_s` and `received_s`, and rounded the time down.
+    min_offset_s = server_time_s - received_s
+    max_offset_s = server_time_s + _DATE_HEADER_RESOLUTION_S - sent_s
+    if min_offset_s > 0:
+        return min_offset_s
+    return min(0.0, max_offset_s)
 
 
 def _tls(settings: EtcdSettings) -> ssl.SSLContext:

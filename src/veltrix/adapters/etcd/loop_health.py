@@ -53,7 +53,8 @@ class LoopHealth:
         if self._last_tick_s is not None and (elapsed_s := now_s - self._last_tick_s) > 0:
             unstalled_s = max(HEALTH_TICK_S, cpu_s - self._last_cpu_s)
             weight = 1 - math.exp(-elapsed_s / _STALL_AVERAGE_S)
-            self._stalled_share += weight * (max(0.0, 1 - unstalled_s / elapsed_s) - self._stalled_share)
+            share_since_last_tick = max(0.0, 1 - unstalled_s / elapsed_s)
+            self._stalled_share += weight * (share_since_last_tick - self._stalled_share)
         self._last_tick_s, self._last_cpu_s = now_s, cpu_s
 
     def is_slow(self) -> bool:

@@ -267,7 +267,7 @@ class Reconciler:
         healthy = [
             other for other in self._other_members(f"{self._names.members}{self._group}/") if not other.slow
         ]
-        if not (is_announced and healthy):
+        if not (is_announced and healthy):  # restart the waiting period
             self._cede_at_s = now_s + _SLOW_NOTICE_S
         if now_s < self._cede_at_s:
             return set()

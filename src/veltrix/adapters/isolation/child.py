@@ -38,7 +38,7 @@ def main(folder: str, channel_fd: str, confined_to: str, *limits: str) -> int:
     modules are installed.
     """
     memory_bytes, file_bytes, cpu_s = map(int, limits[:3])
-    is_background = len(limits) > 3
+    is_background = len(limits) > 3  # the optional fourth value is "background"
     os.nice(_BACKGROUND_NICENESS if is_background else _NICENESS)
     for kind, soft_limit, margin in (
         (resource.RLIMIT_AS, memory_bytes, 0),

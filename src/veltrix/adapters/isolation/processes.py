@@ -169,4 +169,5 @@ def _describe_exit(errors: BinaryIO, code: int) -> str:
     size = errors.seek(0, os.SEEK_END)
     errors.seek(max(0, size - _ERROR_MAX_BYTES))
     lines = errors.read().decode(errors="replace").strip().splitlines()
-    return f"with exit code {code} {lines[-1].partition(':')[0][:100] if lines else ''}".rstrip()
+    exception_type = lines[-1].partition(":")[0][:100] if lines else ""
+    return f"with exit code {code} {exception_type}".rstrip()

@@ -216,7 +216,8 @@ class Appender:
 
     def _end_burst(self, queue: _PartitionQueue) -> None:
         """Pause if appends have overlapped, and send the waiting records unless the pause prevents it."""
-        if queue.pause is None and queue.sent_count + len(queue.waiting) > 1:
+        have_appends_overlapped = queue.sent_count + len(queue.waiting) > 1
+        if queue.pause is None and have_appends_overlapped:
             pause_s = min(PAUSE_MAX_S, PAUSE_FACTOR * (self._loop.time() - queue.sent_s))
             queue.pause = self._loop.call_later(pause_s, self._end_pause, queue)
         self._send(queue)

@@ -26,6 +26,7 @@ _CONFIG_TIMEOUT_S: Final = 10.0
 _POLL_S: Final = 0.1
 _CONFIG_DELAY_S: Final = 1.0
 _SEND_TIMEOUT_S: Final = 60.0
+_LOG_LEVEL_CRITICAL: Final = 2
 
 
 class LogCopy:
@@ -37,7 +38,11 @@ class LogCopy:
         self._admin = Admin(settings)
         self._producer = Producer(
             durable_producer_config(settings)
-            | {"linger.ms": 20, "message.timeout.ms": round(_SEND_TIMEOUT_S * 1000), "log_level": 2}
+            | {
+                "linger.ms": 20,
+                "message.timeout.ms": round(_SEND_TIMEOUT_S * 1000),
+                "log_level": _LOG_LEVEL_CRITICAL,
+            }
         )
         self._failure: str = ""
 
@@ -86,7 +91,8 @@ class LogCopy:
             if error is not None:
                 self._failure = self._failure or f"a record was not appended: {error.str()}"
                 return
-            record = unacknowledged.pop(message.offset() if message.offset() is not None else -1, None)  # type: ignore[arg-type]  # typed too narrowly
+            offset = message.offset()
+            record = unacknowledged.pop(-1 if offset is None else offset, None)
             timestamp_type, at_ms = message.timestamp()
             if record is None or timestamp_type != TIMESTAMP_CREATE_TIME or at_ms != record.append_ms:
                 self._failure = self._failure or (

@@ -83,7 +83,7 @@ class Window:
         size = 0
         for position, record in enumerate(records):
             size += len(record.value)
-            if size > limits.READ_BATCH_MAX_BYTES and position:
+            if size > limits.READ_BATCH_MAX_BYTES and position > 0:  # the first record is always returned
                 return records[:position], True
         return records, len(records) == max_records
 

@@ -249,8 +249,9 @@ class Reader:
                     return records
                 self._drop(window)  # the next read starts with a new window
                 raise Unavailable(f"record {offset} of partition {window.partition} cannot be read now")
-            if remaining_s > _FETCH_TIMEOUT_S - _GAP_PROBE_DELAY_S:
-                await window.wait(remaining_s - _FETCH_TIMEOUT_S + _GAP_PROBE_DELAY_S)
+            waited_s = _FETCH_TIMEOUT_S - remaining_s
+            if waited_s < _GAP_PROBE_DELAY_S:
+                await window.wait(_GAP_PROBE_DELAY_S - waited_s)
             else:
                 if window.last_probed_offset != window.next_offset:
                     window.last_probed_offset = window.next_offset
@@ -296,11 +297,13 @@ class Reader:
             await self._fill_gap(window)
 
     async def _fill_gap(self, window: Window) -> bool:
-        """Add empty records for offsets that have no message. Returns whether there were any."""
+        """Add empty records for offsets that have no message. Return whether the window has advanced."""
         position = TopicPartition(self._topic, window.partition, window.next_offset)
         next_offset = await next_message_offset(self._settings, self._admin, position)
-        if window.dropped or next_offset <= position.offset or window.next_offset != position.offset:
-            return window.next_offset != position.offset
+        if window.next_offset != position.offset:
+            return True  # another task has advanced the window meanwhile
+        if window.dropped or next_offset <= position.offset:
+            return False
         window.fill(next_offset)
         return True
 

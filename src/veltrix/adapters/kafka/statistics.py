@@ -63,7 +63,7 @@ def parse_statistics(text: str) -> ClientFigures:
     report = _decode(text)
     brokers = {
         str(broker.nodeid): BrokerFigures(
-            None if broker.state == "INIT" else broker.state == "UP",
+            None if broker.state == "INIT" else broker.state == "UP",  # INIT: no connection was tried yet
             broker.rtt.p50 / _MICROSECONDS_PER_S,
             broker.rtt.max / _MICROSECONDS_PER_S,
             broker.txerrs + broker.rxerrs,

@@ -367,22 +367,23 @@ class Admin:
                     )
                 except KafkaException as exception:
                     code = error_of(exception).code()
-                    # A client without brokers reports stale metadata for every partition, which would
-                    # mislead.
-                    if code not in _STALE_METADATA_CODES:
+                    is_metadata_stale = code in _STALE_METADATA_CODES
+                    is_first_attempt = timeout_s == _SHORT_TIMEOUT_S
+                    # Stale metadata is a misleading reason, since a client without brokers always reports it.
+                    if not is_metadata_stale:
                         failure = unavailable(f"{partition.topic} cannot be read", exception)
-                    if code in _STALE_METADATA_CODES and timeout_s == _SHORT_TIMEOUT_S:
+                    if is_metadata_stale and is_first_attempt:
                         with suppress(KafkaException):
                             await asyncio.to_thread(
                                 self._offset_client.list_topics, name, timeout=_SHORT_TIMEOUT_S
                             )
                         continue
-                    if code not in _TIMEOUT_CODES + _STALE_METADATA_CODES:
-                        break
+                    if not is_metadata_stale and code not in _TIMEOUT_CODES:
+                        break  # neither a retry nor a new client would help
                 else:
                     if bounds is not None and bounds[1] >= 0:  # None: no answer in time
                         return bounds
-            else:
+            else:  # both attempts failed, so the next call gets a new client
                 if monotonic() - self._replaced_s > _REPLACE_INTERVAL_S:
                     self._offset_client, self._replaced_s = None, monotonic()
         raise failure

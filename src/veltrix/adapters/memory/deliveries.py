@@ -194,16 +194,14 @@ class MemoryDeliveries(NoticeRows):
         return Counter(entry.detail for entry in self._pending(target) if entry.notice.organizer == organizer)
 
     async def resume(self, target: str, now_ms: int) -> None:
-        """Make the pending notices of a target due now, except for follow-ups that were never claimed
-        (`fence` is 0).
+        """Make the pending notices of a target due now, except for follow-ups that were never claimed.
 
         Follow-ups are scheduled mails, such as payment reminders. They have pseudo partition numbers up to
         `FOLLOW_UP_PARTITION_BASE`.
         """
         for entry in self._pending(target):
-            if entry.due_ms is not None and (
-                entry.fence or entry.notice.partition > FOLLOW_UP_PARTITION_BASE
-            ):
+            is_unclaimed_follow_up = entry.fence == 0 and entry.notice.partition <= FOLLOW_UP_PARTITION_BASE
+            if entry.due_ms is not None and not is_unclaimed_follow_up:
                 entry.due_ms = min(entry.due_ms, now_ms)
 
     def _pending(self, target: str) -> list[NoticeEntry]:
@@ -254,12 +252,8 @@ class MemoryDeliveries(NoticeRows):
     ) -> None:
         """Apply a replay, release or drop action to one notice, if the notice's status allows the action."""
         if kind is AdminActionKind.REPLAY:
-            if (
-                entry.status not in (notice_filter.statuses or REPLAYABLE_STATUSES)
-                or entry.status is NoticeStatus.SUPPRESSED
-            ):
-                return
-            if entry.status is NoticeStatus.ATTEMPTING:
+            is_selected = entry.status in (notice_filter.statuses or REPLAYABLE_STATUSES)
+            if not is_selected or entry.status in (NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING):
                 return
             entry.status, entry.due_ms, entry.detail = NoticeStatus.PENDING, now_ms, ""
             entry.attempts_before_reopen = entry.attempts  # earlier attempts no longer count for retries

@@ -103,6 +103,7 @@ class MemoryJournal:
             month_cash = row_totals._replace(due_minor=0, refund_minor=0) if is_in_month else Totals()
             for event, change in ((row.event, balances), ("", month_cash)):
                 totals[event, row.currency] = totals[event, row.currency].plus(change)
+        # Events without a balance are omitted, but the month's totals are kept even if they are zero.
         return {
             (event, currency): sums for (event, currency), sums in totals.items() if any(sums) or not event
         }
@@ -132,8 +133,10 @@ class MemoryJournal:
 
 
 def _matches(selection: RowFilter, row: JournalRow) -> bool:
+    entry = row.row
     return (
-        selection.order in ("", row.row.order)
+        selection.order in ("", entry.order)
         and (not selection.events or row.event in selection.events)
-        and selection.first_day <= row.row.day <= (selection.last_day or row.row.day)
+        and selection.first_day <= entry.day
+        and (not selection.last_day or entry.day <= selection.last_day)
     )

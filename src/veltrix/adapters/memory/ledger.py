@@ -105,10 +105,11 @@ class MemoryLedger(MemoryQueries):
         for registration in needs.registrations:
             loaded.registrations[registration] = tables.registrations.get(registration)
         for ticket_key in needs.ticket_numbers:
-            owner = tables.tickets.get(ticket_key)  # a tuple that starts with the registration's id
-            loaded.ticket_owners[ticket_key] = None if owner is None else owner[0]
-            if owner is not None:
-                loaded.registrations[owner[0]] = tables.registrations[owner[0]]
+            ticket_row = tables.tickets.get(ticket_key)
+            registration_id = None if ticket_row is None else ticket_row[0]
+            loaded.ticket_owners[ticket_key] = registration_id
+            if registration_id is not None:
+                loaded.registrations[registration_id] = tables.registrations[registration_id]
         for person in needs.people:
             loaded.people[person] = self._person(person)
         loaded.fill_events()
@@ -180,7 +181,7 @@ class MemoryLedger(MemoryQueries):
         tables = self._tables
         now_ms = self._clock.now_ms()
         deadlines: list[DueItem] = []
-        for registration_id, ends_ms in tables.hold_ends.items():
+        for registration_id, hold_end_ms in tables.hold_ends.items():
             registration = tables.registrations[registration_id]
             deadline = registration.hold_deadline_ms
             assert deadline is not None
@@ -189,7 +190,8 @@ class MemoryLedger(MemoryQueries):
             event = tables.events[registration.event].event
             hold_number = registration.hold_number
             event_end_ms = event.spec.effective_end_ms()
-            if deadline < before_ms and ends_ms <= now_ms:
+            # A hold must be over both by the caller's clock and by the ledger's.
+            if deadline < before_ms and hold_end_ms <= now_ms:
                 deadlines.append(DueItem(event.organizer, event.id, registration_id, hold_number, deadline))
             elif (
                 outlasting and event.status in _ACTIVE_EVENT_STATUSES and event_end_ms < before_ms <= deadline

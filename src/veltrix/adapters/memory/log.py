@@ -91,6 +91,6 @@ class MemoryLog:
         size = 0
         for index, record in enumerate(page):
             size += len(record.value)
-            if size > limits.READ_BATCH_MAX_BYTES and index:
+            if size > limits.READ_BATCH_MAX_BYTES and index > 0:  # the first record is always returned
                 return page[:index]
         return page

@@ -114,10 +114,12 @@ class MemoryNotices(MemoryDeliveries):
         corrected = 0
         for entry in future_entries:
             assert entry.due_ms is not None
-            if entry.attempts == entry.attempts_before_reopen:
+            awaits_first_attempt = entry.attempts == entry.attempts_before_reopen
+            if awaits_first_attempt:
                 entry.due_ms = now_ms
             elif entry.last_attempt_ms is not None and entry.last_attempt_ms > now_ms:
-                entry.due_ms = now_ms + max(0, entry.due_ms - entry.last_attempt_ms)
+                retry_delay_ms = max(0, entry.due_ms - entry.last_attempt_ms)
+                entry.due_ms = now_ms + retry_delay_ms
             else:
                 continue
             entry.last_attempt_ms = (

@@ -189,7 +189,11 @@ class MemoryNotificationSettings:
             is_direct_mail = action.organizer == organizer and action.kind == AdminActionKind.DIRECT_MAIL
             if not is_direct_mail or not action.payload:
                 continue
-            is_recipient = "".join(action.addresses) in addresses and (action.addresses or not action.target)
+            if action.addresses:
+                is_recipient = "".join(action.addresses) in addresses
+            else:
+                is_test_mail = not action.target
+                is_recipient = is_test_mail and "" in addresses
             is_sender = action.by and action.by in addresses
             if is_recipient or is_sender:
                 mails.append(action)

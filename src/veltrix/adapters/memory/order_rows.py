@@ -57,11 +57,15 @@ class MemoryOrderRows:
             return False
         self._cursors[partition] = after
         for change in changes:
-            erasure_seq = change.erasure_seq or self._events.get(change.event, change).erasure_seq
+            previous = self._events.get(change.event)
+            erasure_seq = change.erasure_seq
+            if not erasure_seq and previous is not None:
+                erasure_seq = previous.erasure_seq
             self._events[change.event] = replace(change, erasure_seq=erasure_seq)
             rows, totals = self._rows[change.event], self._totals[change.event]
-            for row in self._labelled(change.event, change.outdated) if change.outdated else ():
-                rows[row.registration] = row._replace(labels=row.labels | Label.OUTDATED)
+            if change.outdated:
+                for row in self._labelled(change.event, change.outdated):
+                    rows[row.registration] = row._replace(labels=row.labels | Label.OUTDATED)
             for row in change.rows:
                 if old := rows.get(row.registration):
                     totals.subtract(old.figures)
@@ -134,7 +138,7 @@ class MemoryOrderRows:
         return sorted(rows, key=attrgetter("event", "seq"))[:limit]
 
     async def totals(self, event: str) -> dict[str, int]:
-        return dict(+self._totals[event])
+        return {name: amount for name, amount in self._totals[event].items() if amount > 0}
 
     async def select(self, event: str, labels: Label, offset: int, limit: int) -> dict[str, int]:
         rows = sorted(self._labelled(event, labels), key=attrgetter("arrival", "registration"), reverse=True)

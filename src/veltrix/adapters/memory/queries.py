@@ -176,6 +176,10 @@ class MemoryQueries:
         return [stored.facts[seq - 1] for seq in sorted(seqs) if stored and seq <= len(stored.facts)]
 
     async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
+        """Return the offset ranges that may hold commands of these events, except check-ins.
+
+        There is one range for each block of the log with such a command, and one for undecided commands.
+        """
         self._check_open()
         stored = self._tables.partitions.get(partition)
         decisions = stored.decisions if stored else ()
@@ -198,6 +202,7 @@ class MemoryQueries:
         self._check_open()
         tables = self._tables
         events = {event for event, _ in people}
+        # Edited, transferred and very old registrations may contain addresses that have no hash.
         found = {
             Mention(decision.event, decision.subject, is_certain=False)
             for partition in tables.partitions.values()

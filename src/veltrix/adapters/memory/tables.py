@@ -241,12 +241,13 @@ class Tables:
                 one_per_email_by_event[event] = self._one_per_email(event, staged, changes)
             exclusive = one_per_email_by_event[event]
             before = self.registrations.get(registration.id)
-            if (
-                before
+            stays_exempt = (
+                before is not None
+                and registration.id not in self.exclusive
                 and before.person == registration.person
                 and before.status is not RegistrationStatus.UNVERIFIED
-            ):
-                exclusive = exclusive and registration.id in self.exclusive
+            )
+            exclusive = exclusive and not stays_exempt
             staged.exclusive[registration.id] = exclusive
             if not exclusive or registration.status not in _ADMITTED:
                 continue
@@ -277,9 +278,10 @@ class Tables:
             raise Rejected(f"registration {registration.id} has a seat number twice")
         for ticket in registration.items:
             key = registration.event, ticket.number
-            owner = staged.tickets.get(key) or self.tickets.get(key)
-            if owner is not None and owner[0] != registration.id:
-                raise Rejected(f"seat {ticket.number} of {registration.event} belongs to {owner[0]}")
+            if existing := staged.tickets.get(key) or self.tickets.get(key):
+                owner_id, _ = existing
+                if owner_id != registration.id:
+                    raise Rejected(f"seat {ticket.number} of {registration.event} belongs to {owner_id}")
             staged.tickets[key] = registration.id, ticket
 
     def _one_per_email(self, event: str, staged: StagedBatch, changes: Changes) -> bool:

@@ -84,7 +84,8 @@ class HttpClient:
         except ValueError as error:
             raise NotSent(f"the URL cannot be used: {error}") from None
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
-        if not (lines.isascii() and lines.count("\r") == lines.count("\n") == len(headers)):
+        has_one_line_per_header = lines.count("\r") == lines.count("\n") == len(headers)
+        if not (lines.isascii() and has_one_line_per_header):
             raise NotSent("a header has characters that no request can have")
         if body or method == "POST":
             lines += f"content-length: {len(body)}\r\n"
@@ -207,7 +208,8 @@ class HttpClient:
                 await open_tunnel(connection, proxy, hosts.pop(0), target.port)
             except BaseException as error:
                 connection.close()
-                if not (hosts and isinstance(error, OSError)):
+                can_try_next_host = bool(hosts) and isinstance(error, OSError)
+                if not can_try_next_host:
                     raise
             else:
                 return connection
@@ -249,6 +251,7 @@ def _parse_target(text: str) -> Target:
     bracketed = f"[{host}]" if ":" in host else host
     authority = bracketed if url.is_default_port() else f"{bracketed}:{port}"
     head = f"{url.raw_path_qs} HTTP/1.1\r\nhost: {authority}\r\n"
-    if any(character in "\r\n" for character in head.replace("\r\n", "", 2)) or not head.isascii():
+    without_own_line_ends = head.replace("\r\n", "", 2)
+    if "\r" in without_own_line_ends or "\n" in without_own_line_ends or not head.isascii():
         raise ValueError("it has characters that no request can have")
     return Target(url.scheme == "https", host, port, head.encode("ascii"))

@@ -77,14 +77,14 @@ class HostResolver:
         """Resolve a host name or IP address, using the cache. Raises `OSError` on failure."""
         loop = asyncio.get_running_loop()
         now_s = loop.time()
-        cached = self._cache.get((host, port))
-        if cached is None or cached[0] < now_s:
+        until_s, task = self._cache.get((host, port), (0.0, None))
+        if task is None or until_s < now_s:
             self._evict_expired(now_s)
             task = loop.create_task(self._resolve_uncached(host, port), name=f"webhook-name/{host}")
             task.add_done_callback(_retrieve_exception)
-            cached = self._cache[host, port] = (now_s + _OUTBOUND_NAMES_KEPT_S, task)
+            self._cache[host, port] = (now_s + _OUTBOUND_NAMES_KEPT_S, task)
         try:
-            return await asyncio.shield(cached[1])
+            return await asyncio.shield(task)
         except (OSError, UnicodeError):
             self._cache.pop((host, port), None)
             raise

@@ -111,7 +111,8 @@ class ProviderHttp:
             raise
         outcome = "failed"
         try:
-            content, outcome = self._decode_response(status, response_body, type_, secret), "ok"
+            content = self._decode_response(status, response_body, type_, secret)
+            outcome = "ok"
         except Rejected:
             outcome = "refused"
             raise

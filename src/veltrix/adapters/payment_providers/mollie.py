@@ -450,7 +450,8 @@ class Mollie(HttpProvider):
                 )
         if page.links.next_cursor:
             return Page(movements, f"{part}/{page.links.next_cursor}")
-        remaining_parts = list(_SETTLEMENT_PARTS)[list(_SETTLEMENT_PARTS).index(part) + 1 :]
+        parts = list(_SETTLEMENT_PARTS)
+        remaining_parts = parts[parts.index(part) + 1 :]
         return Page(movements, f"{remaining_parts[0]}/" if remaining_parts else "")
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:

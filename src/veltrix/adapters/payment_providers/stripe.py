@@ -600,9 +600,8 @@ class Stripe(HttpProvider):
         events would fail the check with the new secret.
         """
         existing = await self._endpoints(account, url)
-        if any(
-            account.notice_secret or endpoint.description != _WEBHOOK_DESCRIPTION for endpoint in existing
-        ):
+        has_foreign_endpoint = any(endpoint.description != _WEBHOOK_DESCRIPTION for endpoint in existing)
+        if has_foreign_endpoint or (existing and account.notice_secret):
             return ""
         for endpoint in existing:
             await self._http.request("DELETE", f"/v1/webhook_endpoints/{endpoint.id}", account.secret, object)
@@ -638,6 +637,7 @@ def _to_payment(session: _Session) -> ProviderPayment:
     currency = session.currency.upper()
     intent = session.payment_intent
     fee_minor = None
+    # Stripe sends a related object only if the request expanded that field, and otherwise the object's id.
     charge = intent.latest_charge if isinstance(intent, _Intent) else None
     transaction = charge.balance_transaction if isinstance(charge, _Charge) else None
     # A fee in another currency is left unknown.

@@ -323,9 +323,9 @@ async def search_primary(logins: Logins, addresses: Sequence[Address], min_recen
                 if error is not None:
                     errors[f"{address[0]}:{address[1]}"] = error
                 elif best is None or best.recency < probe.result().recency:
-                    best, other = probe.result(), best
-                    if other is not None:
-                        other.drop()
+                    if best is not None:
+                        best.drop()
+                    best = probe.result()
                 else:
                     probe.result().drop()
     finally:

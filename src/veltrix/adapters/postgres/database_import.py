@@ -201,6 +201,7 @@ class DatabaseImport:
         )
         rows = [
             (
+                # The term (0, 0) lets any process take the partition over.
                 *(head.partition, 0, 0, _OWNER, head.next_offset, head.log_time_ms, head.rules_version),
                 *(head.next_seq, head.relayed_seq, head.last_hash, topic_id, log_partitions, ""),
             )

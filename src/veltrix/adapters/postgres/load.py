@@ -124,8 +124,8 @@ async def _load_events(fetch: _Fetch, event_ids: list[str], loaded: LoadedState)
         event = event_of(tuple(row))
         event_pools = pools[event.id]
         ordered_pools = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
-        # Column 11 is the next ticket number, and column 12 holds the uses of access codes.
-        state = EventState(event, ordered_pools, row[11], decode_code_uses(row[12]))
+        *_, next_ticket_number, code_uses, _reminded_ms = row
+        state = EventState(event, ordered_pools, next_ticket_number, decode_code_uses(code_uses))
         loaded.events[event.id] = state
         if event.spec.hall is not None:
             state.load_occupancy(seat for seat, _ in await fetch(TAKEN_SEATS, event.id))

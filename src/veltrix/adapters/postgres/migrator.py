@@ -120,7 +120,8 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
     """
     files = sql_files(vault=vault)
     may_read = await connection.fetchval(_MAY_READ)  # None: the schema does not exist
-    step = files.baseline_step if may_read is False else None
+    is_first_release = may_read is False
+    step = files.baseline_step if is_first_release else None
     if may_read and await connection.fetchval(_HAS_VERSIONS):
         step = await connection.fetchval(_STEP)
     if step is None:
@@ -143,8 +144,10 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
             concurrent=files.concurrent,
         )
     # A newer release records the oldest step whose code can still use its schema.
-    if step > files.newest and (await connection.fetchval(_OLDEST_STEP, step) or step) <= files.newest:
-        return PendingChanges(step, schema=(), migrations=(), functions=(), target_step=step)
+    if step > files.newest:
+        oldest_compatible_step = await connection.fetchval(_OLDEST_STEP, step) or step
+        if oldest_compatible_step <= files.newest:
+            return PendingChanges(step, schema=(), migrations=(), functions=(), target_step=step)
     applied: dict[str, str] = {}
     if may_read and await connection.fetchval(_HAS_FUNCTIONS):
         rows = await connection.fetch("SELECT file, sha256 FROM migrations.functions")

@@ -142,9 +142,8 @@ class PostgresNotices(PostgresDeliveries):
         lanes = [Lane(*lane_columns) for _entries, *lane_columns in rows]
         self._lanes = {lane.name: lane for lane in lanes}
         was_slow = rows and rows[0]["entries"] > NOTICE_LISTING_ENTRIES_MAX
-        self._lanes_valid_during_ms = (
-            range(now_ms, now_ms + NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
-        )
+        reuse_ms = NOTICE_LISTING_REUSE_MS if was_slow else 0
+        self._lanes_valid_during_ms = range(now_ms, now_ms + reuse_ms)
         return await self._claim(now_ms, limit, lease_ms, allowed)
 
     async def _claim(

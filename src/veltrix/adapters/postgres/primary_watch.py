@@ -149,7 +149,9 @@ class PrimaryWatch:
                 if await heartbeat.is_missed():
                     checked_recency = ANY_RECENCY
                 is_due = checked_recency != self.recency or since_login.seconds() >= LOGIN_INTERVAL_S
-                if not (self.is_missing or (is_due and (is_only_address or address != self._primary))):
+                may_lead_to_new_primary = is_only_address or address != self._primary
+                needs_check = self.is_missing or (is_due and may_lead_to_new_primary)
+                if not needs_check:
                     continue
                 try:
                     link = await self._check(address, logins)
@@ -174,6 +176,7 @@ class PrimaryWatch:
         link = await logins.take_primary(address, min_recency)
         try:
             async with asyncio.timeout(logins.settings.answer_timeout_s):
+                # A lower timeline is adopted only if the primary is still missing after the test commit.
                 if link.recency.system == self.recency.system and (
                     link.recency >= self.recency or (await _replicates_commits(link) and self.is_missing)
                 ):

@@ -419,13 +419,14 @@ class PostgresQueries:
         return self._view(rows[0]) if rows else None
 
     def _view(self, row: Sequence[Any]) -> EventView:
-        """Build an event's view from a row of `_VIEW` (1: partition, 12: code uses, from 14: the counts)."""
+        """Build an event's view from a row of `_VIEW`."""
         event = self._decode_event(row)
+        partition, code_uses = row[1], row[12]  # positions in `EVENT_COLUMNS`
         next_offset, keys, capacities, taken, waiting, addons = row[14:20]
         pools, slots_taken = pool_views(event, zip(keys, capacities, taken, strict=True))
-        uses = decode_code_uses(row[12])
+        uses = decode_code_uses(code_uses)
         waiting_addons = json.loads(addons or "{}")
-        view = EventView(event, pools, waiting, row[1], next_offset, uses, waiting_addons, slots_taken)
+        view = EventView(event, pools, waiting, partition, next_offset, uses, waiting_addons, slots_taken)
         self._views[event.id] = view
         return view
 

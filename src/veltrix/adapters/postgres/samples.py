@@ -3,8 +3,8 @@
 Each sample is one statement, and so is consistent.
 
 A `Balance` has an event's capacity counters (pools) and its actual ticket counts, which must agree. A `Run`
-has the count and range of a partition's latest `most` decisions or facts, which reveal gaps in their
-numbering.
+has the count and range of a partition's latest decisions or facts, which reveal gaps in their numbering. The
+parameter `most` is the maximum number of rows to examine.
 """
 
 from __future__ import annotations

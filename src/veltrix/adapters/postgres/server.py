@@ -243,7 +243,9 @@ class Postgres:
         except Unavailable:
             self._meters.call_failed(unknown=False)
             raise
-        link.server_warning, waited_s, call = "", stopwatch.seconds(), Stopwatch()
+        link.server_warning = ""
+        waited_s = stopwatch.seconds()
+        call = Stopwatch()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             if link.last_call_s >= SLOW_CALL_S:
@@ -303,15 +305,16 @@ class Postgres:
             return
         if self._consecutive_failures:  # the primary is missing, so a queue would only delay the error
             raise Unavailable(self._last_search_error)
-        is_pool_exhausted = slots is self._slots
-        self._waiting += is_pool_exhausted
+        # Waiting for a background slot is not counted, because the pool itself may have free connections.
+        counted_waiters = 1 if slots is self._slots else 0
+        self._waiting += counted_waiters
         try:
             async with asyncio.timeout(self.settings.answer_timeout_s):
                 await slots.acquire()
         except TimeoutError:
             raise Unavailable(timeout_message) from None
         finally:
-            self._waiting -= is_pool_exhausted
+            self._waiting -= counted_waiters
 
     def _release(self, link: Link) -> None:
         self._slots.release()

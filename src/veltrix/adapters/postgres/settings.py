@@ -106,7 +106,8 @@ def _context(
 
 def _parse_address(host: str) -> tuple[str, int]:
     name, colon, port = host.rpartition(":")
-    if not colon or (":" in name and not name.endswith("]")):
+    is_ipv6_without_port = ":" in name and not name.endswith("]")
+    if not colon or is_ipv6_without_port:
         return host.strip("[]"), DEFAULT_PORT
     if not port.isdecimal():
         raise Rejected(f"{host!r} is not a valid host:port")

@@ -433,12 +433,10 @@ async def _reset_and_fail(
     failed = _AttemptFailed(classify_refusal(step, reply, mail), reusable=reply.code != CLOSING)
     if failed.reusable:
         # After 354 the server waits for a message even without recipients (RFC 2920, 3.1): send an empty one.
-        empty_message = (
-            b".\r\n" if len(replies) == len(_STEPS) and replies[-1].code == START_MAIL_INPUT else b""
-        )
+        awaits_message = len(replies) == len(_STEPS) and replies[-1].code == START_MAIL_INPUT
         try:
-            if empty_message:
-                await conversation.exchange(empty_message, 1, deadline_s)
+            if awaits_message:
+                await conversation.exchange(b".\r\n", 1, deadline_s)
             [reset] = await conversation.exchange(b"RSET\r\n", 1, deadline_s)
             failed.reusable = reset.ok
         except SmtpConnectionLost:

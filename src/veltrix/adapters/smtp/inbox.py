@@ -158,7 +158,8 @@ def _read_page(client: _Client, after: InboxPosition) -> InboxPage:
     headers = _fetch(client, page_uids, f"[HEADER.FIELDS ({' '.join(REPORT_HEADERS).upper()})]")
     report_uids = [uid for uid in page_uids if may_be_report(headers.get(uid, b""))]
     if len(report_uids) > IMAP_REPORTS_PER_SESSION:
-        page_uids = report_uids = report_uids[:IMAP_REPORTS_PER_SESSION]
+        report_uids = report_uids[:IMAP_REPORTS_PER_SESSION]
+        page_uids = report_uids  # the next page begins after the last report that is read now
     contents = _fetch(client, report_uids, f"[]<0.{limits.REPORT_MAX_BYTES}>")
     position = after._replace(uid=max(page_uids, default=after.uid))
     return InboxPage(list(contents.values()), position, has_more=page_uids != new_uids)

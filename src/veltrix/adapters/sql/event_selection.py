@@ -56,6 +56,7 @@ class EventSelection:
             last_value = (
                 last_id if column == "id" else f"(SELECT {column} FROM {self._table} WHERE id = {last_id})"
             )
+            # Continue with later values of the sort column, or with greater ids among equal values.
             comparison = ">=" if direction == "ASC" else "<="
             conditions += (
                 f" AND {column} {comparison} {last_value} AND ({column} <> {last_value} OR id > {last_id})"

@@ -201,7 +201,8 @@ class SqlJournal(DerivedStore):
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
         for (partition,) in await self._tables.read(_OUTDATED_BALANCES):
             await self._tables.transaction(partial(_rebuild_balances, partition))
-        values: list[Any] = [selection.organizer, selection.month, int(not selection.month)]
+        all_time_factor = 0 if selection.month else 1
+        values: list[Any] = [selection.organizer, selection.month, all_time_factor]
         events = _conditions(values, ("event IN", sorted(selection.events)))
         query = _TOTALS.format(events=events, events_or_all=events or "AND event = ''")
         rows = await self._tables.read(query, *values)
@@ -235,10 +236,12 @@ def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> st
 
 def _totals_and_balances(rows: Sequence[JournalRow]) -> list[list[tuple[Any, ...]]]:
     """Return the values of `_ADD_TOTALS` and of `_ADD_BALANCES`."""
-    totals, balances = (defaultdict[tuple[Any, ...], Totals](Totals) for _ in range(2))
-    for row in rows:
-        key = row.organizer, row.event, row.currency, row.partition, row.row.day[: len("YYYY-MM")]
-        totals[key] = totals[key].plus(totals_of(row.row))
+    totals = defaultdict[tuple[Any, ...], Totals](Totals)
+    balances = defaultdict[tuple[Any, ...], Totals](Totals)
+    for stored in rows:
+        month = stored.row.day[: len("YYYY-MM")]
+        key = stored.organizer, stored.event, stored.currency, stored.partition, month
+        totals[key] = totals[key].plus(totals_of(stored.row))
     for (organizer, event, currency, partition, _), sums in totals.items():
         for balance in ((organizer, event, currency, partition), (organizer, "", currency, partition)):
             balances[balance] = balances[balance].plus(sums)

@@ -106,7 +106,7 @@ organizer = $2 AND kind = 'test_mail' AND payload <> $1 AND (
 """The condition for direct mails (stored as 'test_mail') to or from the given addresses that still have a
 payload.
 
-The address "" matches mails that have neither `addresses` nor a `target`.
+$1 is the empty payload. The address "" matches mails that have neither `addresses` nor a `target`.
 """
 _COUNTED_TABLES: Final = ("endpoints", "secrets", "suppressions", "templates", "orders")
 _filter_decoder: Final = msgspec.json.Decoder(NoticeFilter)

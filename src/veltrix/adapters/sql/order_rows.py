@@ -192,6 +192,7 @@ class SqlOrderRows(SqlSalesRows):
         rows = [(text.public.registration, json.encode(text).decode()) for text in texts]
 
         async def write(run: Run) -> bool:
+            # Moving the cursor onto itself checks its value, and locks out other writers.
             if is_current := await self._move_cursor(run, partition, cursor, cursor):
                 await insert_rows(run, _ADD_TEXTS, rows)
             return is_current

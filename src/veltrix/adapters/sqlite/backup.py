@@ -60,7 +60,8 @@ def _snapshot(path: Path) -> sqlite3.Connection:
 
 def _copy_error(source: Path, target: Path, error: Exception) -> PortError:
     """Return the error for a failed copy. Corruption is attributed to the source, all else to the target."""
-    is_corrupt = getattr(error, "sqlite_errorcode", 0) & 0xFF in CORRUPTION_CODES
+    primary_code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # the low byte of an extended code
+    is_corrupt = primary_code in CORRUPTION_CODES
     return file_error(source if is_corrupt else target, error)
 
 

@@ -73,6 +73,7 @@ SELECT place, status FROM notices WHERE expires_ms > 0 AND expires_ms <= ? AND {
 """
 _EXPIRE: Final = "UPDATE notices SET status = 'expired', due_ms = NULL, fence = fence + 1 WHERE place = ?"
 # A lane's name: its priority, target and organizer. This is the expression of the index `notices_by_lane`.
+# '2 ' is the prefix of `Priority.NORMAL`.
 _LANE: Final = f"""
 CASE {_priority_case(Priority.URGENT)} {_priority_case(Priority.TICKET)} {_priority_case(Priority.BULK)}
 ELSE '2 ' END || {TARGET} || ' ' || organizer
@@ -363,7 +364,9 @@ def finish(
     attempts: list[tuple[Any, ...]] = []
     finished_ordered: list[tuple[int, int]] = []
     for result in results:
-        place, status, fence, attempt_count, ordered = states.get(result.notice, (0, "", -1, 0, None))
+        if result.notice not in states:  # the notice is already finished
+            continue
+        place, status, fence, attempt_count, ordered = states[result.notice]
         if fence != result.fence:
             continue
         del states[result.notice]

@@ -38,7 +38,7 @@ _SELECT_RANGE: Final = (
 
 def first_unindexed_id(partition: int, next_offset: int) -> int:
     """Return the partition's lowest decision id that the index tables do not cover yet."""
-    batch_start_offset = next_offset & ~(INDEX_BATCH_SIZE - 1)  # rounds down; the size is a power of two
+    batch_start_offset = next_offset - next_offset % INDEX_BATCH_SIZE
     return row_id_of(partition, batch_start_offset)
 
 

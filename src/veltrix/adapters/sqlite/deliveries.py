@@ -407,6 +407,7 @@ def _apply_page(
             new_status = "pending"
         elif action.kind is AdminActionKind.RELEASE:
             connection.execute(_RELEASE, (now_ms, place))
+            # An ordered notice rejoins its queue. The column is NULL for all others, which keep their status.
             new_status = "unknown" if ordered is None else "pending"
         else:
             connection.execute(_DROP, (f"dropped by order {action.seq}", place))

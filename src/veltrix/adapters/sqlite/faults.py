@@ -127,8 +127,10 @@ def permission_advice(path: Path) -> str:
     for part in (*reversed(path.parents), path):
         if not os.path.exists(part):  # noqa: PTH110 - Path.exists raises PermissionError
             break
-        access_mode = os.R_OK | os.W_OK if part in (path, path.parent) else os.F_OK
-        if not os.access(part, access_mode | (os.X_OK if part.is_dir() else os.F_OK)):
+        needed_access = os.X_OK if part.is_dir() else os.F_OK
+        if part in (path, path.parent):
+            needed_access |= os.R_OK | os.W_OK
+        if not os.access(part, needed_access):
             owner = part.stat().st_uid
             parent_owner = part.parent.stat().st_uid
             if part == path and owner != parent_owner:  # for example, a file created by root

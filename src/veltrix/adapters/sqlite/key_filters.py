@@ -74,7 +74,8 @@ class KeyFilter:
 
     def _grow(self, extra_keys: int) -> None:
         """Add a segment with at least three words for every four keys, rounded up to a power of two."""
-        word_count = 1 << (min(extra_keys, LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
+        min_words = min(extra_keys, LEDGER_KEYS_REMEMBERED) * 3 // 4
+        word_count = 2 ** min_words.bit_length()
         self._segments.append((array("I", bytes(4 * word_count)), word_count - 1))
         self._free_capacity = self._capacity = word_count * 4 // 3
 
@@ -128,7 +129,8 @@ class LedgerKeyFilters:
         await self.close()
         with snapshots.read() as connection:
             blocks = json.loads(self.blocks.as_json(connection))
-        expected = max(1, len(blocks)) << BLOCK_SHIFT
+        decisions_per_block = 1 << BLOCK_SHIFT
+        expected = max(1, len(blocks)) * decisions_per_block
         self._commands, self._people, self._repeat_holders = (KeyFilter(expected) for _ in range(3))
         # Read unindexed decisions now: they may move to a block that the task has already scanned.
         with snapshots.read() as connection:

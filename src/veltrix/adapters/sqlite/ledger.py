@@ -389,11 +389,13 @@ def _insert_partition(
 
     `values` begins with (epoch, revision, owner, partition count, partition).
     """
+    partition = values[4]
     existing = connection.execute(
-        "SELECT owner, epoch, revision FROM partitions WHERE partition = ?", (values[4],)
+        "SELECT owner, epoch, revision FROM partitions WHERE partition = ?", (partition,)
     ).fetchone()
     if existing is not None:
-        raise Fenced(f"partition {values[4]} is owned by {existing[0]} under term {existing[1:]}")
+        owner, epoch, revision = existing
+        raise Fenced(f"partition {partition} is owned by {owner} under term {(epoch, revision)}")
     row: tuple[object, ...] = connection.execute(statement, values).fetchone()
     return row
 
@@ -407,7 +409,9 @@ def _record_publish_times(
     ).fetchone()
     relayed_seq = 0 if row is None else row[0]
     rows = [(row_id_of(partition, seq), at_ms) for seq, at_ms in times if seq > relayed_seq]
-    connection.executemany(_ADD_PUBLISHED, [(row_id_of(partition, relayed_seq), None), *rows])
+    # Unless the previous fact has a time, mark the times up to that fact as unknown.
+    unknown_until = (row_id_of(partition, relayed_seq), None)
+    connection.executemany(_ADD_PUBLISHED, [unknown_until, *rows])
 
 
 def _check_log(connection: sqlite3.Connection, log: LogIdentity) -> None:

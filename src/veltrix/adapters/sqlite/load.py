@@ -125,8 +125,8 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
             continue
         event = event_of(row)
         pools = {key: Pool(capacity, taken) for key, capacity, taken in pools_of(connection, event)}
-        # Column 11 is the next ticket number, and column 12 holds the uses of access codes.
-        state = EventState(event, pools, row[11], decode_code_uses(row[12]))
+        *_, next_ticket_number, code_uses, _reminded_ms = row
+        state = EventState(event, pools, next_ticket_number, decode_code_uses(code_uses))
         loaded.events[event_id] = state
         if event.spec.hall is not None:
             state.load_occupancy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))

@@ -82,6 +82,6 @@ def limit_batch_bytes(records: list[LogRecord]) -> list[LogRecord]:
     size = 0
     for index, record in enumerate(records):
         size += len(record.value)
-        if size > limits.READ_BATCH_MAX_BYTES and index:
+        if size > limits.READ_BATCH_MAX_BYTES and index > 0:
             return records[:index]
     return records

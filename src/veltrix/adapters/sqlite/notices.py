@@ -164,7 +164,7 @@ class SqliteNotices(SqliteDeliveries):
     async def correct_times(self, now_ms: int) -> int:
         async with self._writer.transaction() as connection:
             notices, targets = correct_times(connection, now_ms)
-            if not notices + targets:
+            if notices == 0 and targets == 0:
                 self._writer.rollback()
         return notices
 
@@ -280,7 +280,8 @@ class SqliteNotices(SqliteDeliveries):
         fact_partition = fact_partition_of(notice.partition) if self._holds else None
         if fact_partition is None or notice.seq > self._holds.get(fact_partition, 0):
             return False
-        return notice.partition >= 0 or notice.created_ms <= now_ms
+        is_scheduled_for_later = notice.partition < 0 and notice.created_ms > now_ms
+        return not is_scheduled_for_later
 
     def _insert_notices(
         self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False

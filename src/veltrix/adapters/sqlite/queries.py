@@ -60,6 +60,7 @@ SCAN_ROWS: Final = 500
 _EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
 _NOT_DELETED: Final = "status <> 'deleted'"
 _SELECT_EVENTS: Final = f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id"
+# The condition means `status = 'open'`, but repeats the condition of the partial index.
 _OPEN_EVENTS: Final = """
 SELECT id FROM events INDEXED BY events_by_end
 WHERE status IN ('open', 'closed') AND status <> 'closed' ORDER BY ends_ms, id LIMIT ?
@@ -398,7 +399,9 @@ class SqliteQueries:
             published = None
             if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'published'").fetchone():
                 published = connection.execute(_PUBLISH_TIME, (first, last)).fetchone()
-        return committed and committed[0], published and published[0]
+        committed_ms = committed[0] if committed else None
+        published_ms = published[0] if published else None
+        return committed_ms, published_ms
 
     async def sync_reads(self) -> None:
         """Only check that the file is open, because reads of a local file are never stale."""

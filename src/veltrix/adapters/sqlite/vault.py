@@ -78,7 +78,8 @@ class SqliteVault(FileStore):
             (last_number,) = connection.execute(_MAX_KEY_NUMBER).fetchone()
             if last_number is None:
                 # 31 random bits above a 32-bit counter fit into SQLite's signed 64-bit integers.
-                last_number = int.from_bytes(os.urandom(4), "big") >> 1 << _NUMBER_BITS
+                random_prefix = int.from_bytes(os.urandom(4), "big") >> 1
+                last_number = random_prefix << _NUMBER_BITS
             # sqlite3 binds a bytearray in a quarter of the time that bytes take.
             rows = [(number, bytearray(b"\x01" + key)) for number, key in enumerate(keys, last_number + 1)]
 

@@ -99,7 +99,7 @@ class FactDecoder:
                 facts.clear()
             else:
                 facts.append(fact)
-        if facts:
+        if facts:  # forget the received facts that are now published
             last = facts[-1].seq
             while received and (oldest := next(iter(received))) <= last:
                 del received[oldest]

@@ -40,6 +40,7 @@ def is_steady(state: ClusterState) -> bool:
 def find_obstacle(state: ClusterState) -> str:
     """Return why a silent primary would not be replaced early; empty if it would."""
     settings, members = state.settings, state.members.values()
+    has_failed_over_recently = state.release is not None
     obstacles = {
         "a node is down, or a standby is not synchronous": not _can_all_standbys_vote(state),
         "Patroni is not in strict quorum mode": (
@@ -51,8 +52,10 @@ def find_obstacle(state: ClusterState) -> str:
         "a node runs an untested Patroni": any(member.version != PATRONI_VERSION for member in members),
         "a node runs without the setting": not all(member.has_fence for member in members),
         "a node has not confirmed its fence": not all(WATCHERS + name in state for name in state.members),
-        "a standby has not caught up since the last failover": state.release and not is_steady(state),
-        "the last failover was less than ten minutes ago": state.release,
+        "a standby has not caught up since the last failover": (
+            has_failed_over_recently and not is_steady(state)
+        ),
+        "the last failover was less than ten minutes ago": has_failed_over_recently,
     }
     return next((reason for reason, applies in obstacles.items() if applies), "")
 

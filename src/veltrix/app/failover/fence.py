@@ -84,7 +84,9 @@ class Fence:
         """Whether a standby streams from this node, and is not ahead of it."""
         servers, url = self._node.servers, self._node.url
         for name in state.standbys:
-            if await servers.has_sent(url, name, 0):  # asking a silent host would use up the time
+            # Ask only a connected standby, because a silent host would use up the time.
+            is_connected = await servers.has_sent(url, name, 0)
+            if is_connected:
                 peer = await servers.status(state.members[name].conn_url)
                 if peer.streams_from(url) and await servers.has_sent(url, name, peer.wal_end):
                     return True

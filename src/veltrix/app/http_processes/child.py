@@ -8,6 +8,7 @@ status.
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 import sys
 from collections.abc import Callable, Sequence
@@ -234,9 +235,8 @@ async def _open_ports(
 def _per_process_config(config: Config, processes: int) -> Config:
     """Return the configuration with the server-wide limits divided among the processes, rounding up."""
     http = config.http
-    held_requests_max, streams_max = (
-        -(-total // processes) for total in (http.held_requests_max, http.streams_max)
-    )
+    held_requests_max = math.ceil(http.held_requests_max / processes)
+    streams_max = math.ceil(http.streams_max / processes)
     return replace(config, http=replace(http, held_requests_max=held_requests_max, streams_max=streams_max))
 
 

@@ -113,8 +113,9 @@ class OperatorAlerts:
     def _update_open_problems(self) -> None:
         current = {_identity(problem): problem for problem in self.monitor.diagnose()}
         self._rounds = [*self._rounds, current][-limits.ALERT_ROUNDS :]
-        self._open = {key: problem for key, problem in self._open.items() if self._times_seen(key)}
-        self._open |= {key: current[key] for key in current if self._times_seen(key) == limits.ALERT_ROUNDS}
+        still_open = {key: problem for key, problem in self._open.items() if self._times_seen(key) > 0}
+        lasting = {key: current[key] for key in current if self._times_seen(key) == limits.ALERT_ROUNDS}
+        self._open = still_open | lasting
         # A disk that cannot be written has stopped the sales, and does not recover by itself.
         urgent = {key: problem for key, problem in current.items() if is_unwritable_disk(problem)}
         if urgent:
@@ -126,7 +127,8 @@ class OperatorAlerts:
         for key, problem in current.items():
             group = _group(problem)
             rounds_seen = sum(group in map(_group, problems.values()) for problems in self._rounds)
-            if rounds_seen == limits.ALERT_ROUNDS and group not in map(_group, self._open.values()):
+            is_group_open = group in map(_group, self._open.values())
+            if rounds_seen == limits.ALERT_ROUNDS and not is_group_open:
                 self._open[key] = problem
 
     def _times_seen(self, key: str) -> int:

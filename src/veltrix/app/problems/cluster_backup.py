@@ -42,6 +42,7 @@ _REMEDY: Final = (
 
 def backup_checks(config: Config, ledger: Tables, vault: Tables) -> Checks:
     async def check_archives() -> AsyncIterator[Diagnosis]:
+        # If both databases are on the same hosts, this has one entry, so that the hosts are checked once.
         servers = {config.postgres.vault_hosts: vault, config.postgres.hosts: ledger}
         for hosts, tables in servers.items():
             if await tables.read(_ARCHIVE_FAILS, limits.WAL_ARCHIVE_BEHIND_S):

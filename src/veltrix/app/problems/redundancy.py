@@ -119,4 +119,6 @@ class RedundancyCheck:
         groups = Counter(entry.key.removeprefix(members).partition("/")[0] for entry in listing.entries)
         for group, processes in groups.items():
             if processes == 1:
-                yield f"{'notification' if group == CHECKER else group} has only one process"
+                # Notification processes join etcd only as the group that runs the consistency checks.
+                service = "notification" if group == CHECKER else group
+                yield f"{service} has only one process"

@@ -120,7 +120,7 @@ class PaymentCheck:
         for record in await self._accounts.due(now_ms, limits.PAGE_MAX_ROWS):
             organizer = record.document.organizer
             account = record.value
-            if account.provider not in self._providers.keys() - unreachable:
+            if account.provider not in self._providers or account.provider in unreachable:
                 continue
             if organizer not in self._failing and not await self._has_failed_checkout(organizer):
                 continue

@@ -56,7 +56,8 @@ def begin_generation(directory: Path, inherited_ms: int) -> None:
     """
     claim = Claim.load(directory)
     # If the restore is repeated, keep the first value: the log now also has the first restore's commands.
-    if claim.inherited_ms and not claim.session.started_ms:
+    is_repeated_restore = claim.inherited_ms and not claim.session.started_ms  # restored, never replicated
+    if is_repeated_restore:
         inherited_ms = claim.inherited_ms
     generation = max(int(time.time() * 1000), claim.session.generation + 1)
     Claim(Session(generation), inherited_ms).save(directory)

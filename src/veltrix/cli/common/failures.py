@@ -130,7 +130,8 @@ def _from_veltrix_error(error: BaseException) -> Failure | None:
         database_failure = None if "; " in text or ". " in text else _from_database_message(text)
         if database_failure is None:
             return Failure(text)
-        return Failure(text if ": " in text else database_failure.message, database_failure.remedy)
+        has_context = ": " in text  # such as the name of the file, which the generic message lacks
+        return Failure(text if has_context else database_failure.message, database_failure.remedy)
     return None
 
 

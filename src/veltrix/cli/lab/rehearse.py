@@ -143,6 +143,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
 
     with cluster_errors_as_failures():
         rehearsal = Rehearsal(rate_per_s=rate, browsers_per_s=browsers, events=events)
+        # Whether an option was given that applies only to a steady load, and not to a rush.
         is_steady = bool(markdown or remark or more or fit_rate) or rehearsal != Rehearsal()
         _check_options(fault or [], rush=rush, needs_rush=bool(over or pay), is_steady=is_steady)
         cluster = _open_cluster(directory.resolve(), profile, hosts, processing)

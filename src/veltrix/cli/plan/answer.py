@@ -45,7 +45,11 @@ from veltrix.ops.stores import documents, opened_trace_stores
 from veltrix.ports.queries import EventView, Queries
 
 _EVENT_PATTERN: Final = re.compile(r"(?:(?:.*/)?(?:e|events)/(?=evt_|[^/]+/))?([^/]+)(?:/([^/]+))?/?")
-"""Matches an event id or ORGANIZER/SLUG, either alone or at the end of a URL's path."""
+"""Matches an event id or ORGANIZER/SLUG, either alone or at the end of a URL's path.
+
+Examples are `evt_123`, `acme/gala`, `/e/acme/gala` and `/v1/events/evt_123`. The first group is the id or the
+organizer, and the second is the slug.
+"""
 _SAVED_FIELDS: Final = ("tls", "has_cache", "bandwidth_mbit", "payments_per_s")
 """The fields of `Setup` that `--keep` saves for later runs."""
 _SAVED_CLUSTER_FIELDS: Final = (

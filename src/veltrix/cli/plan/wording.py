@@ -136,6 +136,12 @@ def _format_estimate(time_s: Range) -> tuple[str, str]:
     return likely, f"{low_number} to {high}"
 
 
+def _format_roughly(count: float) -> str:
+    """Format a count with two significant digits, such as 12,000 for 12,345."""
+    rounded = float(f"{count:.2g}")
+    return f"{rounded:,.0f}"
+
+
 def _describe_verdict(result: PlanResult) -> str:
     prediction = result.prediction
     trouble = result.prediction.trouble
@@ -149,10 +155,7 @@ def _describe_verdict(result: PlanResult) -> str:
         if prediction.turned_away:
             wait = f"up to {prediction.turned_away:,} people get a page that retries, and {wait}"
         return f"It {'holds' if prediction.holds else 'is slow'}: {wait}."
-    # The range of people who can be served, rounded to two significant digits.
-    capacity = " to ".join(
-        f"{float(f'{people:.2g}'):,.0f}" for people in (trouble.people.low, trouble.people.high)
-    )
+    capacity = f"{_format_roughly(trouble.people.low)} to {_format_roughly(trouble.people.high)}"
     reason = _EXCEEDED_LIMIT_TEXTS[trouble.kind].format(capacity=capacity)
     if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
         reason = "the processes alone need more memory than there is"

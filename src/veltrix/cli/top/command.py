@@ -57,7 +57,7 @@ def top(
     # Rates need two scrapes, so this first frame is only the baseline.
     view.frame(fetch_all(names_by_url), _time_of_day())
     if once or as_json:
-        time.sleep(min(interval, 1.0) if once and not as_json else interval)
+        time.sleep(interval if as_json else min(interval, 1.0))
         frame = view.frame(fetch_all(names_by_url), _time_of_day())
         _print_frame(frame, len(names_by_url), as_json=as_json)
         all_ready = all(row["state"] == "ready" for row in frame.services)
@@ -110,11 +110,12 @@ def _cluster_urls(directory: Path) -> dict[str, str]:
             "name the directory of `veltrix cluster up`, or the URLs of the processes",
             ExitCode.USAGE,
         ) from error
-    port_names = {Kind.REGISTRATION: "http"}
-    return {
-        f"http://{node.endpoint(port_names.get(node.kind, 'operations'))}": node.name
-        for node in plan.nodes_of(*SERVICES)
-    }
+    names_by_url: dict[str, str] = {}
+    for node in plan.nodes_of(*SERVICES):
+        # Registration serves its metrics on its HTTP port. The other services have a port for this purpose.
+        port_name = "http" if node.kind == Kind.REGISTRATION else "operations"
+        names_by_url[f"http://{node.endpoint(port_name)}"] = node.name
+    return names_by_url
 
 
 def _time_of_day() -> str:

@@ -37,9 +37,12 @@ def problems(scrapes: Sequence[Scrape], partitions: Sequence[Mapping[str, Any]])
     for diagnosis, reporters in reports:
         # The key omits the problem's text, because processes describe the same outage differently.
         key = diagnosis.subject, diagnosis.remedy
-        row = {"problem": diagnosis.problem, "remedy": diagnosis.remedy, "processes": []}
-        rows.setdefault(key, row)["processes"] += reporters
-    return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in rows.values()]
+        if key not in rows:
+            rows[key] = {"problem": diagnosis.problem, "remedy": diagnosis.remedy, "processes": []}
+        for reporter in reporters:
+            if reporter not in rows[key]["processes"]:
+                rows[key]["processes"].append(reporter)
+    return list(rows.values())
 
 
 def _process_problems(scrape: Scrape) -> list[Diagnosis]:
@@ -111,10 +114,9 @@ def _lagging_partitions(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Dia
         return
     oldest_s = max(row["oldest_s"] for row in late)
     waiting = sum(row["undecided"] for row in late)
+    partition_names = format_partitions(sorted(int(row["partition"]) for row in late))
     yield Diagnosis(
         "undecided",
-        f"{format_partitions(sorted(int(row['partition']) for row in late))}: {waiting:,.0f} "
-        "commands wait for a "
-        f"decision, one of them for {oldest_s:,.0f} s",
+        f"{partition_names}: {waiting:,.0f} commands wait for a decision, one of them for {oldest_s:,.0f} s",
         "start processing; if it runs, read its log for partition_interrupted and partition_stopped",
     )

@@ -22,6 +22,8 @@ HIGHLIGHT_AFTER_S: Final = 1.0
 PARTITIONS_SHOWN: Final = 16
 REPORTERS_SHOWN: Final = 2
 """If more processes report a problem, their number is shown instead of their names."""
+_RESOURCES_SHOWN: Final = 5
+_EVENT_COUNT_COLUMNS: Final = ("commands", "accepted", "refused")
 _DISPLAY_REPLACEMENTS: Final = {
     "^told$": "delivered",
     "^turned away$": "rejected",
@@ -99,9 +101,9 @@ def _throughput(frame: Frame) -> Table:
             percentile,
             *(_format_duration(percentiles[percentile]) for percentiles in frame.latencies.values()),
         )
-    notice_figures = {name: value for name, value in frame.notices.items() if value}
+    # Names that end in "_s" are ages in seconds. All others are counts by status.
     counts = ", ".join(
-        f"{name} {value:,.0f}" for name, value in notice_figures.items() if not name.endswith("_s")
+        f"{name} {value:,.0f}" for name, value in frame.notices.items() if value and not name.endswith("_s")
     )
     oldest_s = frame.notices.get("oldest_pending_s", 0.0)
     layout = Table(box=None, pad_edge=False, show_header=False)
@@ -159,14 +161,11 @@ def _busiest_events(frame: Frame) -> Table:
     return table
 
 
-_EVENT_COUNT_COLUMNS: Final = ("commands", "accepted", "refused")
-
-
 def _resource_limits(frame: Frame) -> RenderableType:
     if not frame.bounds:
         return Text("limits: no limited resource is in use", style="dim")
     table = _table("resource", "process", ">in use", ">limit", ">usage")
-    for row in frame.bounds[:5]:
+    for row in frame.bounds[:_RESOURCES_SHOWN]:
         style = "bold red" if row["share"] >= HIGH_UTILIZATION else ""
         table.add_row(row["bound"], row["process"], f"{row['used']:,.0f}", f"{row['max']:,.0f}",
                       Text(f"{row['share']:.1%}", style=style))  # fmt: skip

@@ -215,11 +215,9 @@ def _service_row(before: Scrape | None, scrape: Scrape) -> dict[str, Any]:
         for engine, up in scrape.sum_by("veltrix_engine_up", "engine").items()
         if not up
     ]
-    is_same_run = before is not None and _is_same_run(before, scrape)
-    elapsed_s = scrape.at_s - before.at_s if before is not None and is_same_run else 0.0
-    cpu = (
-        _delta(before, scrape, "process_cpu_seconds_total") / elapsed_s if before and elapsed_s > 0 else None
-    )
+    cpu = None
+    if before is not None and _is_same_run(before, scrape) and scrape.at_s > before.at_s:
+        cpu = _delta(before, scrape, "process_cpu_seconds_total") / (scrape.at_s - before.at_s)
     if scrape.error:
         state = "gone"
     elif readiness_checks and OPTIONAL_CHECKS.issuperset(failed_checks):

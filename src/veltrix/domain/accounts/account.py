@@ -231,17 +231,14 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         for funds in self.funds:
             if funds.payment in test_ids:
                 test_paid_minor[funds.ticket_number, funds.order, funds.pot] += funds.amount_minor
+        real_charges: list[TicketCharge] = []
+        for charge in self.charges:
+            rest_minor = charge.amount_minor - test_paid_minor[charge.ticket_number, charge.order, charge.pot]
+            if rest_minor > 0:
+                real_charges.append(replace(charge, amount_minor=rest_minor))
         return replace(
             self,
-            charges=tuple(
-                replace(charge, amount_minor=rest_minor)
-                for charge in self.charges
-                if (
-                    rest_minor := charge.amount_minor
-                    - test_paid_minor[charge.ticket_number, charge.order, charge.pot]
-                )
-                > 0
-            ),
+            charges=tuple(real_charges),
             funds=real_funds(self.funds),
             payments=tuple(payment for payment in self.payments if payment.id not in test_ids),
             refunds=tuple(

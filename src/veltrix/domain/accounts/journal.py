@@ -277,13 +277,15 @@ def _pair_sides(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
     targets = [side for side, change_minor in sides.items() if change_minor > 0]
     pairs = [(origin, target) for origin in origins for target in targets]
     # False sorts first, so pairs within one ticket are matched before all others.
-    for origin, target in sorted(
-        pairs, key=lambda pair: not pair[0].ticket_number or pair[0].ticket_number != pair[1].ticket_number
-    ):
+    for origin, target in sorted(pairs, key=lambda pair: not _is_same_ticket(*pair)):
         if amount_minor := min(-sides[origin], sides[target]):
             sides[origin] += amount_minor
             sides[target] -= amount_minor
             yield origin, target, amount_minor
+
+
+def _is_same_ticket(origin: _Side, target: _Side) -> bool:
+    return origin.ticket_number != 0 and origin.ticket_number == target.ticket_number
 
 
 def _entries(

@@ -34,7 +34,16 @@ class Entries:
     `next_turn` takes time that grows with the number of entries.
     """
 
-    __slots__ = ("_late", "_turn", "_turns", "_won", "listed", "mailboxes", "public_ids", "undecided")
+    __slots__ = (
+        "_current_turn",
+        "_late",
+        "_upcoming_turns",
+        "_won",
+        "listed",
+        "mailboxes",
+        "public_ids",
+        "undecided",
+    )
 
     def __init__(self) -> None:
         self.mailboxes: set[str] = set()
@@ -47,8 +56,9 @@ class Entries:
         self._won = Counter[str]()
         # A heap of the late entries, as (arrival number, registration id).
         self._late: list[tuple[int, str]] = []
-        self._turns: Iterator[Turn] | None = None
-        self._turn: Turn | None = None
+        # The turns of the listed entries in the drawn order, which the first `next_turn` computes.
+        self._upcoming_turns: Iterator[Turn] | None = None
+        self._current_turn: Turn | None = None
 
     def put(self, registration_id: str, entry: Entry, *, is_undecided: bool) -> None:
         """Add or update a registration's entry."""
@@ -83,13 +93,13 @@ class Entries:
 
     def next_turn(self, draw: DrawProgress) -> Turn | None:
         """Return the next undecided entry of a revealed draw: listed entries by rank, then late entries."""
-        if self._turns is None:
-            self._turns = self._drawn_turns(draw)
-            self._turn = next(self._turns, None)
-        while self._turn is not None and self._turn.registration not in self.undecided:
-            self._turn = next(self._turns, None)
-        if self._turn is not None:
-            return self._turn
+        if self._upcoming_turns is None:
+            self._upcoming_turns = self._drawn_turns(draw)
+            self._current_turn = next(self._upcoming_turns, None)
+        while self._current_turn is not None and self._current_turn.registration not in self.undecided:
+            self._current_turn = next(self._upcoming_turns, None)
+        if self._current_turn is not None:
+            return self._current_turn
         while self._late:
             arrival, registration_id = self._late[0]
             if registration_id in self.undecided:
@@ -101,6 +111,7 @@ class Entries:
         assert draw.secret is not None, "the order follows from the secret"
         key = protocol.rank_key(protocol.seed(draw.secret, draw.list_hash, draw.signature))
         # A heap spreads the sorting over the draw's steps, between which other events are decided.
+        # Its items are (sort key, registration id).
         ranking = list(zip(map(key, self.public_ids.values()), self.public_ids, strict=True))
         heapify(ranking)
         # Redistribute the entries' arrival numbers by rank, so that the waitlist follows the drawn order.

@@ -587,8 +587,8 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
 
     def planned_end_ms(self) -> int:
         """The stored end, even if the event was postponed since."""
-        last_days = self.scheduled_days()[-1:] if self.days else ()
-        starts_local = last_days[0].starts_local if last_days else self.starts_local
+        days = self.scheduled_days() if self.days else ()
+        starts_local = days[-1].starts_local if days else self.starts_local
         return end_ms(starts_local, self.ends_local, self.time_zone)
 
     def schedule_time_ms(self, now_ms: int) -> int:

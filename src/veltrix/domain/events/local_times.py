@@ -6,10 +6,6 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from zoneinfo import ZoneInfo
 
-from veltrix.domain.draws.model import Draw as Draw  # noqa: PLC0414 - re-exported
-from veltrix.domain.draws.model import DrawPhase as DrawPhase  # noqa: PLC0414 - re-exported
-from veltrix.domain.draws.model import DrawProgress as DrawProgress  # noqa: PLC0414 - re-exported
-
 
 @lru_cache(maxsize=1024)
 def instant_ms(local: str, zone: str, fold: int = 0) -> int:

@@ -132,6 +132,7 @@ class Form(Struct, frozen=True):
         """The keys of the questions for somebody who only donates: the consents and permissions."""
         keys = set[str]()
         for question in self.questions:
+            # A plain checkbox counts as a consent only if it must be ticked.
             is_consent = (
                 question.required if question.kind is QuestionKind.BOOLEAN else question.kind in CHECKBOXES
             )
@@ -142,7 +143,10 @@ class Form(Struct, frozen=True):
     def for_donors(self) -> Form:
         """Return a copy that still accepts all answers, but requires only those that donors are asked for."""
         keys = self.donor_keys
-        questions = (each if each.key in keys else replace(each, required=False) for each in self.questions)
+        questions = (
+            question if question.key in keys else replace(question, required=False)
+            for question in self.questions
+        )
         return replace(self, questions=tuple(questions))
 
     def with_deferrable_files(self) -> Form:

@@ -90,9 +90,10 @@ def _due_ms(period_limits: list[tuple[int, int]], usage: Usage, now_ms: int, ahe
 
 def _below_limit_ms(usage: Usage, period_ms: int, limit: int, now_ms: int) -> int:
     """Return the earliest time at which the rolling period contains fewer than `limit` mails."""
+    recent_count = 0
     for at_ms, count in reversed(usage):
-        limit -= count
-        if limit <= 0:
+        recent_count += count
+        if recent_count >= limit:  # there is room once these mails have left the period
             return max(now_ms, at_ms + period_ms)
     return now_ms
 

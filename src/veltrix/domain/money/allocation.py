@@ -96,11 +96,11 @@ def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
     downgrade fee of 0 becomes unset.
     """
     downgrade_waiver_minor = max(0, waived_minor - (ticket.kept_minor or 0))
-    return replace(
-        ticket,
-        kept_minor=ticket.kept_minor and ticket.kept_minor - (waived_minor - downgrade_waiver_minor),
-        downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) - downgrade_waiver_minor or UNSET,
-    )
+    kept_minor = ticket.kept_minor
+    if kept_minor:
+        kept_minor -= waived_minor - downgrade_waiver_minor
+    downgrade_fee_minor = (ticket.downgrade_fee_minor or 0) - downgrade_waiver_minor
+    return replace(ticket, kept_minor=kept_minor, downgrade_fee_minor=downgrade_fee_minor or UNSET)
 
 
 def rates_of(ticket_type: TicketType | None) -> Rates:
@@ -113,7 +113,7 @@ def rates_of(ticket_type: TicketType | None) -> Rates:
     for part in ticket_type.tax_parts:
         weights[ticket_type.tax_bp] -= part.price_minor
         weights[part.rate_bp] += part.price_minor
-    return tuple((+weights).items())
+    return tuple((+weights).items())  # unary plus keeps only the positive weights
 
 
 def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, ticket: Ticket) -> None:
@@ -141,6 +141,7 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
             if claim.order != books.order:
                 books.lapsed.setdefault(claim, books.charges[claim])
     if event.status is EventStatus.CANCELLED:
+        # Lower each price to what was paid for it.
         for claim in price_claims:
             books.charge(claim, min(0, books.paid_minor(claim) - books.charges[claim]))
         price_minor = min(price_minor, _charged_minor(books, price_claims))
@@ -323,12 +324,12 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
     unused_limit_minor = sum(limits_minor.values())
     for ticket_number in sorted(ticket_numbers, reverse=True):
         positions = _free_positions(books, ticket_number)
-        retainable_positions = [
-            position
-            for position in positions
-            if not (books.is_online(position) and (has_expired or not ticket_number))
-        ]
-        if not ticket_number and event.status is EventStatus.CANCELLED:
+        has_no_ticket = ticket_number == 0
+        retainable_positions = positions
+        if has_expired or has_no_ticket:
+            retainable_positions = [position for position in positions if not books.is_online(position)]
+        if has_no_ticket and event.status is EventStatus.CANCELLED:
+            # Only money that was undecided already stays retainable, not money that has just arrived.
             retainable_positions = [
                 position for position in retainable_positions if position.pot is Pot.UNDECIDED
             ]

@@ -250,7 +250,7 @@ class Bookkeeper:
             for position in self.funds
             if position.ticket_number in handover_numbers and position.pot is Pot.PRICE
         ]
-        parts = self.withdraw(sum(self.funds.values()), positions)
+        parts = self.withdraw(sum(self.funds.values()), positions)  # empties these positions
         payment_ids = {part.payment for part in parts}
         return Handover(
             to,
@@ -269,11 +269,12 @@ class Bookkeeper:
         """Finish a rebooking. Replace these tickets' price charges by those from `hand_over`, with their
         funds.
         """
-        for claim in [
+        replaced_claims = [
             claim
             for claim in self.charges
             if claim.ticket_number in ticket_numbers and claim.pot is Pot.PRICE
-        ]:
+        ]
+        for claim in replaced_claims:
             del self.charges[claim]
         for charge in handover.charges:
             ticket_number = ticket_numbers[charge.ticket_number - 1]

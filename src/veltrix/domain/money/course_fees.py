@@ -40,7 +40,8 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     per_ticket_refunds_minor = 0  # the total refund if each ticket were rounded separately
     for spec, registration in occurrences:
         percent_of = partial(cancellation_refund_percent, spec, registration, now_ms)
-        if percent_of() is None or registration.payment is UNSET or registration.checked_in():
+        organizer_decides = percent_of() is None
+        if organizer_decides or registration.payment is UNSET or registration.checked_in():
             return {}
         priced_tickets = _priced_tickets(registration)
         price_minor = sum(ticket.price_minor for ticket in priced_tickets)
@@ -95,7 +96,8 @@ def with_fee(
             continue
         ticket_fee_minor = min(fee_minor, ticket.price_minor)
         covered_fee_minor = min(available_minor, ticket_fee_minor)
-        charged_fee = covered_fee_minor if charge_now or not ticket_fee_minor else UNSET
+        is_left_to_organizer = not charge_now and ticket_fee_minor != 0
+        charged_fee = UNSET if is_left_to_organizer else covered_fee_minor
         tickets.append(
             replace(ticket, kept_minor=charged_fee, promised_minor=ticket.price_minor - ticket_fee_minor)
         )

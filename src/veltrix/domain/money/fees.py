@@ -139,7 +139,7 @@ def charge_downgrade_fee(
     is_exempt = old_ticket.donation and rules >= Fix.DONATION_IS_NO_FEE.since
     if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):
         return
-    percent: int | None = 0
+    percent: int | None = 0  # nothing is refunded unless the ticket may be returned
     if may_return(event.spec, before, now_ms, old_ticket):
         percent = cancellation_refund_percent(event.spec, before, now_ms, old_ticket)
     if percent and rules >= Fix.UNIFORM_RETURNS.since:
@@ -199,7 +199,7 @@ def retain_undecided(after: Registration) -> None:
             ticket,
             kept_minor=fee_minor - downgrade_part_minor if is_undecided(after, ticket) else ticket.kept_minor,
             downgrade_minor=UNSET,
-            downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + downgrade_part_minor or UNSET,
+            downgrade_fee_minor=((ticket.downgrade_fee_minor or 0) + downgrade_part_minor) or UNSET,
         )
     after.items = tuple(tickets)
 
@@ -267,7 +267,9 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
         for ticket in after.tickets()
         if any(day not in refunded_days for day in bought_days(spec, after, ticket))
     }
-    refunded_keys = {day.key for day in refunded_days if rules >= Fix.SLOTS_OF_REFUNDED_DAYS.since}
+    # Older rules ignore the days of add-ons' slots, so no add-on counts as missed.
+    considers_slots = rules >= Fix.SLOTS_OF_REFUNDED_DAYS.since
+    refunded_keys = {day.key for day in refunded_days} if considers_slots else set[str]()
     missed_addons = {
         item.number
         for item in after.items

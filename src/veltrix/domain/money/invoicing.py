@@ -93,15 +93,16 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
     nets = [0] * len(lines)
     for rate_sum in rate_sums(lines):
         gross_bp = _HUNDRED_PERCENT_BP + rate_sum.tax_bp
-        remainders: list[tuple[int, int]] = []
+        remainders: dict[int, int] = {}  # by the index of the line
         for index, line in enumerate(lines):
             if line.tax_bp == rate_sum.tax_bp:
                 nets[index], remainder = divmod(
                     line.price_minor * len(line.ticket_numbers) * _HUNDRED_PERCENT_BP, gross_bp
                 )
-                remainders.append((-remainder, index))
-        undistributed_minor = rate_sum.net_minor - sum(nets[index] for _, index in remainders)
-        for _, index in sorted(remainders)[:undistributed_minor]:
+                remainders[index] = remainder
+        undistributed_minor = rate_sum.net_minor - sum(nets[index] for index in remainders)
+        largest_first = sorted(remainders, key=remainders.__getitem__, reverse=True)
+        for index in largest_first[:undistributed_minor]:
             nets[index] += 1
     return nets
 

@@ -97,9 +97,10 @@ class VatReconstruction:
         before, history = self.event, self.event.vat
         # Edits of a draft enter its history only on request.
         is_ignored = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
+        records_history = after.vat != VatHistory()
         if self.is_restored:
             history = after.vat
-        elif after.vat != VatHistory() and not is_ignored:
+        elif records_history and not is_ignored:
             keeps_sold = (
                 after.vat.last_change_kept or (after.id, now_ms) in self._survey.unintended_corrections
             )
@@ -156,9 +157,14 @@ def _rates_on_arrival(account: Account, brought: Mapping[TicketKey, Rates]) -> d
 
 def _with_only_vat_fields(version: TicketType) -> TicketType:
     """Leave out what does not concern VAT, so that a long history fits into a command."""
-    title = version.title.only(())
+    title = version.title.only(languages=())  # keeps only the default language
     return TicketType(
-        version.key, title, (), version.price_minor, tax_bp=version.tax_bp, tax_parts=version.tax_parts
+        version.key,
+        title,
+        pools=(),
+        price_minor=version.price_minor,
+        tax_bp=version.tax_bp,
+        tax_parts=version.tax_parts,
     )
 
 

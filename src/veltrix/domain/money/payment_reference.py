@@ -171,7 +171,8 @@ def _encode(event: str, number: int) -> str:
     body = _event_part(event) + _digits(number * _SCRAMBLE_FACTOR % _BASE**chars, chars)
     if number >= _LATER_HOLDER_BASE:
         start, rest = body[: _SHORT_LENGTH - 1], body[_SHORT_LENGTH - 1 :]
-        body = start + _ALPHABET[_ALPHABET.index(_check_character(start)) - 1] + rest
+        wrong_check = _ALPHABET[_ALPHABET.index(_check_character(start)) - 1]
+        body = start + wrong_check + rest
     return body + _check_character(body)
 
 
@@ -188,7 +189,7 @@ def _decode(normalized: str, event: str) -> int | None:
         return None
     is_later_holder = len(normalized) > _LONG_LENGTH
     if is_later_holder:
-        body = body[: _SHORT_LENGTH - 1] + body[_SHORT_LENGTH:]
+        body = body[: _SHORT_LENGTH - 1] + body[_SHORT_LENGTH:]  # without the extra tenth character
     scrambled = 0
     for char in body[_EVENT_CHARS:]:
         scrambled = scrambled * _BASE + _ALPHABET.index(char)

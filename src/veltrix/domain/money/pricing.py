@@ -221,12 +221,12 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
     """
     if not (spec.prorated and _is_fixed_price_ticket(ticket_type)):
         return ticket_type
-    # When each day stops being charged. A purchase at exactly `before_ms` still gets the refund, hence + 1.
     priced_days = [
         day
         for day in spec.days
         if (day.refund or not day.cancelled) and spec.day_admits(day.key, (ticket_type.key,))
     ]
+    # When each day stops being charged. A purchase at exactly `before_ms` still gets the refund, hence + 1.
     ends_ms = [
         min(day.planned_end_ms(spec.time_zone), day.refund.before_ms + 1) if day.refund else spec.ends_ms(day)
         for day in priced_days
@@ -265,7 +265,8 @@ def _covered_tickets(
     if applied.left is None or applied.left >= len(covered):
         return covered
     locked = locked_ticket_types(spec)
-    return sorted(covered, key=lambda index: locked.isdisjoint(uses[index]))[: max(0, applied.left)]
+    locked_first = sorted(covered, key=lambda index: locked.isdisjoint(uses[index]))
+    return locked_first[: max(0, applied.left)]
 
 
 def is_code_used_for(applied: AppliedCode, ticket_type: TicketType, addons: Iterable[str] = ()) -> bool:
@@ -374,9 +375,8 @@ def all_steps(spec: EventSpec, key: str) -> list[TicketType]:
     unlocks them.
     """
     ticket_type = spec.ticket_type(key)
-    code = (
-        AccessCode("") if ticket_type and (ticket_type.hidden or key in locked_ticket_types(spec)) else None
-    )
+    is_restricted = ticket_type and (ticket_type.hidden or key in locked_ticket_types(spec))
+    code = AccessCode(hash="") if is_restricted else None
     later = price_steps(spec, key, code)
     return later + [
         step for step in price_steps(spec, first_step(spec, key, code), code) if step not in later
@@ -431,7 +431,8 @@ def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str
     seen = {key}
     while (step := spec.ticket_type(key)) is not None and step.after is not None and step.after not in seen:
         chain = price_steps(spec, step.after, code)
-        if chain[1:2] != [step] or not _may_substitute(spec, step, chain[0], code):
+        leads_to_step = len(chain) > 1 and chain[1] == step
+        if not leads_to_step or not _may_substitute(spec, step, chain[0], code):
             break
         key = step.after
         seen.add(key)

@@ -79,9 +79,12 @@ def grant_terms(spec: EventSpec, before: Registration | None, after: Registratio
     """
     if not after.payment or after.status not in SEATED:
         return
-    has_start = isinstance(spec.starts_ms(), int)
-    if before is None and (has_start or after.payment.bought_ms):
-        return  # a new order has the published terms, and a transferred ticket keeps its rights
+    has_start = isinstance(spec.starts_ms(), int)  # False while the event is postponed
+    if before is None:
+        if has_start:
+            return  # a new order already has the published terms in `payment.promised`
+        if after.payment.bought_ms:
+            return  # only a transferred ticket has this purchase time, and it keeps its rights
     published = current_refund_terms(spec, after.payment.lead_ms or 0)
     if not published:
         return

@@ -132,7 +132,10 @@ def _refusal(
 def _unpromised(
     spec: EventSpec, order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int
 ) -> set[int]:
-    """Return the numbers of the items that get no promised refund, such as tickets that were used."""
+    """Return the numbers of the items that get no promised refund, such as tickets that were used.
+
+    `ticket` is a ticket that is returned, or None if the whole order is returned.
+    """
     if by is ReturnedBy.ORGANIZER:
         # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
         numbers = used_items(order, rules)

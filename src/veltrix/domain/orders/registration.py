@@ -353,9 +353,9 @@ class Registration(OrderItems, Struct):
         that shares its encryption key.
         """
         keys = (document.payload.key_id for document in self.invoices or () if document.payload is not UNSET)
-        *_, last_document = next(
-            (documents for documents in map(self.invoices_under, keys) if invoice in documents), [invoice]
-        )
+        documents_by_key = map(self.invoices_under, keys)
+        same_key = next((documents for documents in documents_by_key if invoice in documents), [invoice])
+        last_document = same_key[-1]
         return f"{int(last_document.date[:4]) + years}-12-31"
 
     def is_current_holder(self, holder: int) -> bool:
@@ -503,8 +503,11 @@ class Registration(OrderItems, Struct):
         else:
             total_minor, is_due = self.account.total_minor(), self.account.due_minor() > 0
             is_owed = self.account.funds_minor(Pot.UNDECIDED, Pot.OWED, Pot.SENDING) > 0
-        states = (PaymentState.DUE,) * is_due + (PaymentState.REFUND_OWED,) * is_owed
-        return states or (PaymentState.PAID,) * bool(total_minor)
+        if is_due:
+            return (PaymentState.DUE, PaymentState.REFUND_OWED) if is_owed else (PaymentState.DUE,)
+        if is_owed:
+            return (PaymentState.REFUND_OWED,)
+        return (PaymentState.PAID,) if total_minor else ()
 
     def payment_state(self) -> PaymentState | None:
         """The most urgent of `payment_states`."""

@@ -102,9 +102,10 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
     if not all(code.unlocks(type_keys) for type_keys in locked_tickets):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if not code.ticket_types:  # a donation uses only a code that names it
-        types_per_ticket = [keys for keys in types_per_ticket if context.tickets_among([*keys])]
-        locked_tickets = [keys for keys in locked_tickets if context.tickets_among([*keys])]
+    if not code.ticket_types:
+        # A donation uses only a code that names it, so drop the elements that are only donations.
+        types_per_ticket = [keys for keys in types_per_ticket if context.tickets_among(list(keys))]
+        locked_tickets = [keys for keys in locked_tickets if context.tickets_among(list(keys))]
     if code.uses is None or not any(
         code.applies_to((key,)) for type_keys in types_per_ticket for key in type_keys
     ):
@@ -370,7 +371,7 @@ def _holdings(context: Context, person: str) -> Person:
     return holdings
 
 
-def _unpaid(context: Context, mailbox_or_network: str) -> int:
+def _unpaid_ticket_count(context: Context, mailbox_or_network: str) -> int:
     event = context.event_state
     donations = event.unpaid_donations[mailbox_or_network] if context.counts_donations else 0
     return event.unpaid[mailbox_or_network] + donations
@@ -383,7 +384,7 @@ def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepR
     paid.
     """
     spec = context.event.spec
-    unpaid = _unpaid(context, mailbox)
+    unpaid = _unpaid_ticket_count(context, mailbox)
     if spec.unpaid_limit is None or added_tickets <= 0:
         return None
     allowance = mailbox_allowance(spec, spec.unpaid_limit)
@@ -410,7 +411,7 @@ def network_refusal(
     briefly.
     """
     spec = context.event.spec
-    unpaid = _unpaid(context, origin.network)
+    unpaid = _unpaid_ticket_count(context, origin.network)
     if (
         spec.unpaid_limit is None
         or origin.verified
@@ -429,7 +430,7 @@ def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) 
     Such an order may become provisional. A network's first unpaid order never exceeds the share.
     """
     spec = context.event.spec
-    unpaid = _unpaid(context, origin.network)
+    unpaid = _unpaid_ticket_count(context, origin.network)
     if spec.unpaid_limit is None or origin.verified or added_tickets <= 0 or not unpaid:
         return False
     return unpaid + added_tickets > network_share(spec, spec.unpaid_limit)

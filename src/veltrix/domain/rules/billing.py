@@ -71,7 +71,8 @@ def open_invoice(registration: Registration, order: str) -> Invoice | None:
 
 def has_shared_invoice(registration: Registration, order: str) -> bool:
     """Whether an invoiced order also has tickets in other registrations."""
-    documents = [*open_invoices(registration, order), invoices_of(registration, order)[-1]]
+    newest_document = invoices_of(registration, order)[-1]  # may be a credit note
+    documents = [*open_invoices(registration, order), newest_document]
     return any(spans_other_registrations(document, registration) for document in documents)
 
 
@@ -189,7 +190,7 @@ def _as_retained_line(line: InvoiceLine, pot: Pot) -> InvoiceLine:
     """Mark a line as a retained amount, such as a cancellation fee, for which the buyer receives no value."""
     # `worth_minor` is set only if part of the price is a donation, so an unset value must stay unset.
     worth_minor = 0 if line.worth_minor else line.worth_minor
-    return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
+    return replace(line, worth_minor=worth_minor, kept=True, undecided=UNSET if pot is Pot.FEE else True)
 
 
 def _lines_of(event: Event, charge: TicketCharge, slot: Slot | None, language: str) -> list[InvoiceLine]:

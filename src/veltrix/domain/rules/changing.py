@@ -147,18 +147,19 @@ def _moved_items(context: Context, order: Registration, body: Move) -> dict[int,
     Further members of group tickets come last.
     """
     retyped = [body.ticket_number]
-    numbers = list(body.together or ())
+    keeping_type = list(body.together or ())
     named = active_ticket(order, body.ticket_number)
     if named and body.whole_type and not context.by_registrant:
         retyped += [item.number for item in order.priced_units() if item.ticket_type == named.ticket_type]
     if named and body.slot not in (UNSET, named.slot) and _binds_private_groups(context, order):
-        numbers += [member.number for member in private_party(context.event.spec, order, named)]
+        keeping_type += [member.number for member in private_party(context.event.spec, order, named)]
     # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
     leaders = {ticket.number: ticket.part_of for ticket in order.items if ticket.part_of}
-    numbers = [leaders.get(number, number) for number in retyped + numbers]
-    numbers += [number for number, leader in leaders.items() if leader in numbers]
+    leading = [leaders.get(number, number) for number in retyped + keeping_type]
+    further_members = [number for number, leader in leaders.items() if leader in leading]
     return {
-        number: body.ticket_type if leaders.get(number, number) in retyped else None for number in numbers
+        number: body.ticket_type if leaders.get(number, number) in retyped else None
+        for number in leading + further_members
     }
 
 
@@ -407,7 +408,8 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
     if refusal := closed_refusal(context) or ticket_type_refusal(context, body.ticket_type, None):
         return refusal
-    added = len(context.tickets_among([body.ticket_type])) * item_count(context.event.spec, body.ticket_type)
+    counts_as_ticket = bool(context.tickets_among([body.ticket_type]))  # a donation may not count
+    added = item_count(context.event.spec, body.ticket_type) if counts_as_ticket else 0
     if context.count_tickets(_party(registration)) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
     return person_limit_refusal(
@@ -427,6 +429,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     An attendee who changes their address gets a new link and code, because a stranger may have the old ones.
     Organizers can change metadata in any status.
     """
+    # `difference` is set only if the person would notice no change, as with new metadata.
     if body.difference and not context.by_registrant:
         registration = find_any_registration(context, body.registration)
     else:
@@ -443,11 +446,10 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
         after = next_version(context, registration, payload=body.payload)
         return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))
     ticket = next(ticket for ticket in registration.items if ticket.number == number)
-    # `holder` exceeds 1 once the ticket's code was replaced.
     changed = replace(ticket, payload=body.payload)
     if ticket.payload is None:
         changed.person, reason = body.person, TICKET_CLAIMED
-        if ticket.holder > 1:
+        if ticket.holder > 1:  # the ticket's code has been replaced
             changed.claimed = True  # otherwise the replaced code would look like a transfer
     elif ticket.person is not UNSET and ticket.person != body.person:
         changed = replace(with_new_code(context, changed), person=body.person)

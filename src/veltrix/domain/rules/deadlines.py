@@ -113,9 +113,9 @@ def grant_grace(context: Context, after: Registration) -> bool:
             due_tickets = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
         until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))
     # Older rules give no grace period to an unfinished booking of several dates.
-    is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
+    is_excluded_booking = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
     # A provisional hold is a short one that waits for the buyer to confirm their e-mail address.
-    if until_ms <= context.now_ms or is_provisional(after) or is_excluded:
+    if until_ms <= context.now_ms or is_provisional(after) or is_excluded_booking:
         return False
     if after.status is not RegistrationStatus.HELD:
         after.set_tickets(

@@ -110,6 +110,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
         return _version_conflict(event, body.if_version)
+    # The sender found no orders for certain ticket types. Any fact since then may be such an order.
     if body.unordered_before_seq not in (UNSET, context.state.next_seq) and has_registrations(context):
         return refused(Refusal.VERSION_CONFLICT, "tickets may have been ordered in the meantime")
     if spec.full_refund is not None and not spec.full_refund.before_ms:
@@ -132,7 +133,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         after = replace(
             after, slot_notes=notes_after(event, spec, without_join_url(body.slot_note or "", spec))
         )
-        if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
+        if context.has(Fix.RESCHEDULING) and after.spec == event.spec and spec != event.spec:
             # The request differs from the stored settings, but the result does not: it asked only for an
             # earlier end, and the event was extended to its last time slot again.
             changed_fields = ""
@@ -178,7 +179,7 @@ def _version_conflict(event: Event, expected_version: int) -> StepResult:
 def _has_only_automatic_change(event: Event, version: int) -> bool:
     """Return whether the only change since `version` was automatic: a reminder or the event's end."""
     # The last change was a reminder if it set `reminded_ms`, unless it was a rescheduling, which can too.
-    was_reminded = event.changed_ms == event.reminded_ms != event.moves.rescheduled_ms
+    was_reminded = event.changed_ms == event.reminded_ms and event.changed_ms != event.moves.rescheduled_ms
     return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
 
 
@@ -511,7 +512,8 @@ def with_changed_day(
         return spec
     days = [changed_day if other is day else other for other in spec.days]
     changed_spec = spec.with_days(sorted(days, key=lambda other: other.planned_start_ms(spec.time_zone)))
-    return next(iter(check_spec(changed_spec)), changed_spec)
+    faults = check_spec(changed_spec)
+    return faults[0] if faults else changed_spec
 
 
 def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:

@@ -137,7 +137,8 @@ def promotions(version: int, event: EventState, now_ms: int, most: int, *, offer
     """
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
-        return [_leave_waitlist(event, order, now_ms, most if version >= Fix.ONE_NOTICE.since else 1)]
+        max_items = most if version >= Fix.ONE_NOTICE.since else 1
+        return [_leave_waitlist(event, order, now_ms, max_items)]
     return waitlist_promotion.promotions(
         event,
         now_ms,
@@ -150,8 +151,8 @@ def promotions(version: int, event: EventState, now_ms: int, most: int, *, offer
     )
 
 
-def _leave_waitlist(event: EventState, order: Registration, now_ms: int, most: int) -> Fact:
-    """Cancel a fully lapsed order, or else up to `most` of its items that have lapsed for the same reason.
+def _leave_waitlist(event: EventState, order: Registration, now_ms: int, max_items: int) -> Fact:
+    """Cancel a fully lapsed order, or else up to `max_items` items that have lapsed for the same reason.
 
     Donations are cancelled with the last ticket, so that nobody pays without getting a seat.
     """
@@ -170,9 +171,10 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int, most: i
         other_numbers = [
             number for number in leading_numbers(items_with_same_reason) if number != first_number
         ]
-        other_numbers = other_numbers[: most - 1]
+        other_numbers = other_numbers[: max_items - 1]
         if other_numbers:
             fact.together = (first_number, *other_numbers)
+        # Only the items that this fact covers are cancelled now. Later facts cancel the others.
         lapsed_numbers = {item.number for item in order.items if fact.is_about(item)}
     _cancel_without_fee(after, lapsed_numbers if fact.ticket_number else order.item_numbers())
     fact.reason = called_off_reason(spec, order, lapsed_numbers) or LAPSED

@@ -214,6 +214,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
             is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
         draft = _Draft(order, last_document.prefix, last_document.language, rules_version)
+        # A sale is undone if nothing is charged after a reversal, a credit note, or in test mode.
         may_be_undone = fact.reason == PAYMENT_REVERSED or not invoices or after.is_test
         is_sale_undone = may_be_undone and not total_of(charged.lines)
         # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
@@ -259,7 +260,9 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
 def _correct(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
     """Replace the order's outdated invoices, and invoice the tickets that were added."""
     invoices = open_invoices(after, draft.order)
-    if not (event.event.spec.separate_invoices and invoices and invoices[0].order) or draft.omitted_tickets:
+    # Invoices of the legacy rules have no `order`, and are always replaced as a whole.
+    corrects_separately = event.event.spec.separate_invoices and invoices and invoices[0].order
+    if not corrects_separately or draft.omitted_tickets:
         _issue(event, after, now_ms, draft)
         return
     charged = charged_to(draft.order, event.event, after, draft.language).plus(draft.other_charges)
@@ -392,7 +395,9 @@ def _end_before_pause(spec: EventSpec, lines: Sequence[InvoiceLine], starts: str
 
     Return "" if the invoice's period of service needs no shortening.
     """
-    if (spec.has_date() and ends == spec.ends_local) or any(line.day or not line.kept for line in lines):
+    ends_as_scheduled = spec.has_date() and ends == spec.ends_local
+    has_only_fees_without_day = all(line.kept and not line.day for line in lines)
+    if ends_as_scheduled or not has_only_fees_without_day:
         return ""
     return max((day.ends_local for day in spec.held_days() if starts < day.ends_local <= ends), default="")
 

@@ -67,9 +67,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     after = next_version(context, registration, payment=payment_of(registration))
     if after.is_test_mode and body.amount_minor and not body.test_mode:
         drop_test_mode_money(context, after)
-    if refusal := payment_mode_refusal(after, test_mode=body.test_mode is True) or _limit_refusal(
-        after, body
-    ):
+    refusal = payment_mode_refusal(after, test_mode=body.test_mode is True) or _limit_refusal(after, body)
+    if refusal:
         return refusal
     received = _build_payment(context, body, after)
     # An online payment is not forwarded to tickets that its checkout did not include.
@@ -87,9 +86,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     fact_kind, reason = _credit(context, body, after, own_share, body.person)
     # Two cases have a reason of their own: a single mail announces the payment for several dates of a series
     # (`moved`), or the whole amount is forwarded.
-    if fact_kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (
-        body.moved or forwarded_minor == body.amount_minor > 0
-    ):
+    is_fully_forwarded = body.amount_minor > 0 and forwarded_minor == body.amount_minor
+    if fact_kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (body.moved or is_fully_forwarded):
         reason = DATE_CHANGED if body.moved else PAID_AFTER_TRANSFER
     remainder = replace(received, arrived_minor=forwarded_minor)
     next_step = partial(_forward, context, body, remainder, excluded_numbers) if forwarded_minor else None

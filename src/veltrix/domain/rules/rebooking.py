@@ -208,6 +208,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
         after.set_tickets(
             tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.items)
         )
+    # The booking's bank transfer pays for this hold too, so both share one deadline.
     elif is_held and body.shared_deadline_ms:
         kind = FactKind.REGISTRATION_HELD
         until_ms = new_deadline_ms(context.event_state, after, context.now_ms, body.shared_deadline_ms)

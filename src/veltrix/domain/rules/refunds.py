@@ -287,6 +287,7 @@ def end_refund(context: Context, body: EndRefund) -> StepResult:
         if body.status is RefundStatus.CANCELLED and part.pot is Pot.UNDECIDED:
             books.post(position_of(part), part.amount_minor)
         elif body.status is not RefundStatus.SENT:
+            # A cancelled retry keeps the mark of the refund that failed before.
             failed_refund_id = refund.id if body.status is RefundStatus.FAILED else part.refund
             books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed_refund_id), part.amount_minor)
     # The recorded reason selects the mail. A refund that another mail has `announced` needs none.
@@ -600,6 +601,7 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     promised_percent = partial(cancellation_refund_percent, context.event.spec, after, context.now_ms)
     is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     donations = spared_donations(after, context.state.rules_version)
+    # Newer rules (`is_exact`) also retain the same payers' other tickets, except for donations.
     numbers = {*refunded, *_paid_by_same_payers(after, refunded) - donations} if is_exact else refunded
     max_fees = {
         ticket.number: ticket.price_minor
@@ -611,6 +613,7 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
         number: paid_by_ticket[number] if is_exact else min(paid_by_ticket[number], max_fees[number])
         for number in max_fees
     }
+    # More is left than the terms allow as fees, so decide only the tickets that have no money left.
     if sum(fees.values()) > sum(max_fees.values()):
         fees = {number: 0 for number in fees if not paid_by_ticket[number]}
     set_fees(after, fees)

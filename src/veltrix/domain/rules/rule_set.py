@@ -24,7 +24,10 @@ Steps = dict[type[Command], Step]
 
 
 class Promotions(Protocol):
-    """Returns up to `most` promotions from the waitlist; see `waitlist_promotion.promotions`."""
+    """Returns up to `most` promotions from the waitlist; see `waitlist_promotion.promotions`.
+
+    `offering` means that seats have just become free, so any waiting order that fits may take them.
+    """
 
     def __call__(self, event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]: ...
 

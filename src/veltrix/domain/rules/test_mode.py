@@ -54,7 +54,7 @@ def drop_test_mode_money(context: Context, after: Registration) -> None:
     after.payment = replace(payment_of(after), test_mode=UNSET)
     # Clear the fees. A cancellation fee (`kept_minor`) becomes 0, or stays UNSET if the ticket has none.
     after.items = tuple(
-        replace(ticket, kept_minor=ticket.kept_minor and 0, downgrade_fee_minor=UNSET)
+        replace(ticket, kept_minor=UNSET if ticket.kept_minor is UNSET else 0, downgrade_fee_minor=UNSET)
         for ticket in after.items
     )
     # Rebuild the account from an empty one, so that the test payments are gone.

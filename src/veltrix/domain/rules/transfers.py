@@ -75,6 +75,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
+    # `may_transfer` allows gift passes even without `passing_on`, which older rules must not do.
     is_supported = context.event.spec.passing_on or context.has(Fix.GIFT_PASSES)
     if context.by_registrant and not (
         is_supported and may_transfer(context.event.spec, registration, body.ticket_number)

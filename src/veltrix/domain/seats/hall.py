@@ -151,7 +151,7 @@ class Hall:
         """Whether there are wheelchair spaces, and each has a companion seat."""
         companion_count = sum(seat.kind is SeatKind.COMPANION for seat in self.seats.values())
         # Only the spaces count as capacity, and the parser gives each companion seat a space of its own.
-        return 0 < companion_count == self.capacities.get(WHEELCHAIR_POOL)
+        return companion_count > 0 and companion_count == self.capacities.get(WHEELCHAIR_POOL)
 
     def groups(self, keys: Iterable[str]) -> list[list[Seat]]:
         """Group the given seats into runs that are adjacent or at one table.

@@ -208,14 +208,15 @@ class Occupancy:
         `rows` holds sorted (cost, index) pairs, and `middle` is the target position in half seats from a
         row's middle.
         """
-        best = None  # (total cost, row, start); `row_best` is (cost within the row, start)
+        best = None  # (total cost, row, start)
         for row_cost, row in rows:
             if best is not None and row_cost > best[0]:
                 break
             if free[row] and (
                 row_best := _cheapest_in_row(free[row], size, middle + self._row_widths[row] - size)
             ):
-                candidate = row_cost + row_best[0], row, row_best[1]
+                cost_in_row, start = row_best
+                candidate = row_cost + cost_in_row, row, start
                 if best is None or candidate < best:
                     best = candidate
         return None if best is None else _Run(best[1], best[2], size)

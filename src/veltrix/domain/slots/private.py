@@ -61,8 +61,8 @@ def broken_group(spec: EventSpec, before: Registration, after: Registration) -> 
             return f"the group in slot {slot.key!r} moves only together"
     old_tickets = {ticket.number: ticket for ticket in before.tickets()}
     for slot, party in _parties(spec, after):
-        origins = [old_tickets.get(ticket.number) or replace(ticket, slot=UNSET) for ticket in party]
-        if not may_enter(spec, origins, slot):
+        tickets_before = [old_tickets.get(ticket.number) or replace(ticket, slot=UNSET) for ticket in party]
+        if not may_enter(spec, tickets_before, slot):
             return f"slot {slot.key!r} needs {slot.row.min_people} people"
     return ""
 

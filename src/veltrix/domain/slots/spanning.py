@@ -99,7 +99,9 @@ def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
     """
     old = periods_of(event.spec)
     new = periods_of(spec)
+    # The times are unchanged, match the old slots exactly, and were not extended automatically.
     follows_slots = old == new == _span_of_slots(event.spec) and not event.moves.unextended
+    # Cancelling a slot is no correction of the slots' times.
     if follows_slots and _cancelled_count(spec) <= _cancelled_count(event.spec):
         return _span_of_slots(spec) or new
     return new | {day.key: day for day in event.moves.unextended if old.get(day.key) == new.get(day.key)}
@@ -118,7 +120,11 @@ def _span_of_slots(spec: EventSpec) -> dict[str, Day]:
     first_ms = min(slot.planned_start_ms for slot in slots)
     last_ms = max(slot.planned_end_ms for slot in slots)
     starts, ends = local_time(first_ms, spec.time_zone), local_time(last_ms, spec.time_zone)
-    return {"": Day("", starts, ends)} if starts[:10] == spec.starts_local[:10] else {}
+    return {"": Day("", starts, ends)} if _is_same_date(starts, spec.starts_local) else {}
+
+
+def _is_same_date(first_local: str, second_local: str) -> bool:
+    return first_local[:10] == second_local[:10]  # the YYYY-MM-DD of an ISO date and time
 
 
 def _cancelled_count(spec: EventSpec) -> int:
@@ -137,7 +143,7 @@ def shortened_to_slots(spec: EventSpec, chosen: Mapping[str, Day]) -> EventSpec:
         item if item_start(later, item) == item_start(spec, item) else replace(item, next_date=False)
         for item in spec.programme
     )
-    if later.starts_local[:10] == spec.starts_local[:10]:
+    if _is_same_date(later.starts_local, spec.starts_local):
         spec = replace(later, programme=programme)
     return extended_to_last_slot(replace(spec, ends_local=chosen[""].ends_local))
 
@@ -167,6 +173,7 @@ def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
         # Consecutive slots of another length count as moved, even if some of their times coincide.
         is_comparable = row.minutes == old_row.minutes or row.offsets or old_row.offsets
         if is_comparable and old_numbers.keys() <= set(starts_ms):
+            # The slots up to the last old one. Later slots are numbered in order, and need no entry.
             leading_ms = starts_ms[: starts_ms.index(max(old_numbers)) + 1]
             if len(leading_ms) > old_row.count:
                 new_numbers = count(old_row.count + 1)

@@ -296,17 +296,18 @@ def _check_question_options(path: str, question: Question) -> Iterator[Fault]:
     for option in ("allow_later", "blank_form"):
         if getattr(question, option) and question.kind is not QuestionKind.FILE:
             yield Fault(f"{path}.{option}", "option_of_kind", {"expected": QuestionKind.FILE.value})
-    for kind, *options in (
+    for kind, lower_option, upper_option in (
         (QuestionKind.NUMBER, "minimum", "maximum"),
         (QuestionKind.DATE, "min_age", "max_age"),
     ):
+        options = (lower_option, upper_option)
         bounds = {option: bound for option in options if (bound := getattr(question, option)) is not None}
         if question.kind is not kind:
             yield from (
                 Fault(f"{path}.{option}", "option_of_kind", {"expected": kind.value}) for option in bounds
             )
         elif list(bounds.values()) != sorted(bounds.values()):
-            yield Fault(f"{path}.{options[1]}", "limits_reversed")
+            yield Fault(f"{path}.{upper_option}", "limits_reversed")
 
 
 def _check_form(form: Form) -> Iterator[Fault]:
@@ -661,6 +662,7 @@ def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
     # `numbering` orders the first slots by time: (3, 1, 2) if a third slot was inserted at the start.
     if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
         yield Fault(f"{path}.numbering", "slot_numbering")
+    # Each slot needs an offset. The offsets must begin at 0, rise strictly and stay below the limit.
     later_offsets = sorted({offset for offset in row.offsets if 0 < offset < limits.SLOT_ROW_MINUTES_MAX})
     if row.offsets and (row.offsets != (0, *later_offsets) or len(row.offsets) != row.count):
         yield Fault(f"{path}.offsets", "slot_offsets")

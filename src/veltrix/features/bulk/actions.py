@@ -404,17 +404,19 @@ class BulkActions:
         chunk = await self._next_chunk(context)
         params = context.params
         problems = dict[str, Problem]()
-        unchanged = [registration for _, _, registration in chunk if registration is not None]
+        unchanged_since_preview = [registration for _, _, registration in chunk if registration is not None]
         if params.action is Action.SEND_TICKETS:
             cached_event = await self._event_cache.find(context.event)
             idempotency_keys = {
                 registration.person: f"tickets {context.id} {registration.person}"
-                for registration in unchanged
+                for registration in unchanged_since_preview
             }
             await self._send_tickets(cached_event, idempotency_keys)
         else:
             body = msgspec.convert({_TAG_FIELDS[params.action]: [params.tag]}, NoteBody)
-            problems = await self._tags.change_tags(context.organizer, context.job.by, unchanged, body)
+            problems = await self._tags.change_tags(
+                context.organizer, context.job.by, unchanged_since_preview, body
+            )
         results = []
         for registration_id, _, registration in chunk:
             if registration_id in problems:
@@ -431,7 +433,7 @@ class BulkActions:
         ids = await select_registration_ids(
             self._people_search, self._signer, cached_event.event, params.people
         )
-        candidates: list[tuple[bool, str, int]] = []
+        candidates: list[tuple[bool, str, int]] = []  # (goes last, registration id, version)
         progress = context.progress
         unsent_refunds = await self._refund_problems.find_unsendable(context.organizer)
         day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
@@ -574,7 +576,7 @@ class BulkActions:
                     scan = {**body, "scan_id": f"{context.id}-{plan.registration}-{request_index}"}
                     await self._api_client.send(context, "POST", path, scan)
                 else:
-                    is_first = not request_index  # the first request changes the version
+                    is_first = request_index == 0  # the first request changes the version
                     idempotency_key = (
                         plan.registration if is_first else f"{plan.registration}-{request_index}"
                     )

@@ -55,11 +55,17 @@ class TagChanges:
                 elif tags != previous.note.tags:
                     changes.append((registration, previous, Note(previous.note.text, tags, actor_name)))
                 else:
+                    # An interrupted attempt may have saved the note without queuing its webhook.
                     await self._webhooks.queue_note(organizer, previous)
             written = await self._notes.write(organizer, changes, self._clock.now_ms())
             for saved_note in filter(None, written):
                 await self._webhooks.queue_note(organizer, saved_note)
-            remaining = [change[0] for change, saved in zip(changes, written, strict=True) if saved is None]
+            # `saved` is None after a write conflict.
+            remaining = [
+                registration
+                for (registration, _, _), saved in zip(changes, written, strict=True)
+                if saved is None
+            ]
             problems |= {
                 saved.registration: Problem("person_erased") for saved in written if saved and saved.erased
             }

@@ -74,7 +74,7 @@ def discontinuation_requests(
     body: dict[str, Any] = {"category": target_key} if target_key else {}
     if at_once and len(numbers) > 1:
         body |= {"whole_category": True} if target_key else {"together": numbers[1:]}
-        del numbers[1:]
+        numbers = numbers[:1]  # the request for the first ticket covers the others
     return [(path, {"seat": number} | body) for number in numbers]
 
 

@@ -130,10 +130,10 @@ class DoorPaymentOperations:
             return await self._record_for_booking(commands, registration, body)
         # Two cases skip the amount check: an offline phone has already taken the money, and a retry's first
         # attempt has already changed the balance.
-        if not (body.offline or _is_amount_allowed(event, registration, body)) and (
-            await self._queries.decision(commands.command_id("scan")) is None
-        ):
-            raise Problem(Refusal.PAYMENT_REFUSED.value)
+        if not body.offline and not _is_amount_allowed(event, registration, body):
+            is_retry = await self._queries.decision(commands.command_id("scan")) is not None
+            if not is_retry:
+                raise Problem(Refusal.PAYMENT_REFUSED.value)
         signed_minor = -body.amount_minor if body.undo else body.amount_minor
         command_type = ReversePayment if body.undo else RecordPayment
         command = command_type(

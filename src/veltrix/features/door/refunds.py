@@ -96,7 +96,7 @@ class DoorRefundOperations:
         # A group ticket, such as a family ticket, is returned as a whole and with all add-ons.
         group = registration.group_of(ticket)
         ticket_numbers = tuple(
-            ticket.number for member in group for ticket in registration.with_addons(member.number)
+            item.number for member in group for item in registration.with_addons(member.number)
         )
         needs_cancelling = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
@@ -114,11 +114,11 @@ class DoorRefundOperations:
             return _refundable(after, ticket_numbers)
 
         # Require a payment at the door, even if fees will use it up. A retry may find that money gone.
-        has_money = amounts_if_returned(ReturnedBy.ORGANIZER) or already_refunded
+        was_paid_at_door = bool(amounts_if_returned(ReturnedBy.ORGANIZER) or already_refunded)
         verdict = judge_return(event.spec, registration, ticket, now_ms, ReturnedBy.BOX_OFFICE)
-        if verdict.refusal and (needs_cancelling or not has_money):
+        if verdict.refusal and (needs_cancelling or not was_paid_at_door):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
-        if not (has_money or await self._cancelled_without_refund(commands, ticket_numbers)):
+        if not (was_paid_at_door or await self._cancelled_without_refund(commands, ticket_numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         # Older versions of the business rules charge no cancellation fees at the box office.
         applies_refund_terms = await self._submitter.gateway.has_rules(
@@ -129,6 +129,7 @@ class DoorRefundOperations:
             if needs_cancelling and not already_refunded:
                 cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
                 registration = (await commands.submit("cancel", cancel)).registration or registration
+            # The union of two counters keeps the larger amount of each payment method.
             amounts = already_refunded | _refundable(registration, ticket_numbers)
             if not (amounts or await self._cancelled_without_refund(commands, ticket_numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale

@@ -92,14 +92,18 @@ def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTot
             (journal_row, entry)
         )
     for group in groups.values():
-        first_row = group[0][0]
+        first_row, first_entry = group[0]
         entries = [entry for _, entry in group]
-        day, source, kind = entries[0].day, entries[0].source, entries[0].kind
         yield DoorTotal(
-            *(first_row.device, day, first_row.currency, source, kind, format_timestamp(first_row.at_ms)),
+            device=first_row.device,
+            day=first_entry.day,
+            currency=first_row.currency,
+            source=first_entry.source,
+            kind=first_entry.kind,
+            first_at=format_timestamp(first_row.at_ms),
             orders=len({entry.order for entry in entries}),
             tickets=len(ticket_numbers & {entry.to_ticket or entry.from_ticket for entry in entries}),
-            amount_minor=CASH_SIGNS[kind] * sum(entry.amount_minor for entry in entries),
+            amount_minor=CASH_SIGNS[first_entry.kind] * sum(entry.amount_minor for entry in entries),
         )
 
 
@@ -109,7 +113,6 @@ def _last_sales(movements: _Movements) -> list[DoorReceipt]:
         receipt = DoorReceipt(
             journal_row.registration, format_timestamp(journal_row.at_ms), journal_row.currency
         )
-        sales.setdefault(journal_row.registration, receipt).amount_minor += (
-            CASH_SIGNS[entry.kind] * entry.amount_minor
-        )
+        sale = sales.setdefault(journal_row.registration, receipt)
+        sale.amount_minor += CASH_SIGNS[entry.kind] * entry.amount_minor
     return [sale for sale in reversed(sales.values()) if sale.amount_minor > 0][:_DOOR_SALES_SHOWN]

@@ -260,9 +260,10 @@ class DoorListOperations:
 
     def _cache_for(self, event: str) -> DoorTicketCache:
         now_s = self._clock.monotonic_s()
-        for idle_event in [
+        idle_events = [
             key for key, cached in self._by_event.items() if cached.last_polled_s < now_s - _IDLE_S
-        ]:
+        ]
+        for idle_event in idle_events:
             del self._by_event[idle_event]
         cache = self._by_event.setdefault(event, DoorTicketCache(self._queries, self._reader, event))
         cache.last_polled_s = now_s
@@ -375,11 +376,8 @@ def _registration_tickets(
             addons = active_addons(registration, ticket.number)
             door_ticket.slot, door_ticket.seat = ticket.slot or "", registration.seat_of(ticket) or ""
             door_ticket.addon_slots = [addon.slot for addon in addons if addon.slot and addon.has_place]
-            door_ticket.due_minor, door_ticket.cash_minor, door_ticket.currency = (
-                due_minor,
-                cash_minor,
-                ticket.currency,
-            )
+            door_ticket.due_minor, door_ticket.cash_minor = due_minor, cash_minor
+            door_ticket.currency = ticket.currency
             door_ticket.checked_in_at = (
                 "" if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
             )

@@ -116,6 +116,7 @@ def without_cancellations(event: Mapping[str, Any]) -> dict[str, Any]:
     reset = deepcopy(dict(event))
     for item in reset["programme"]:
         if row := item.get("slots"):
+            # Surplus slots stay closed, because they were left over by a correction, and not cancelled.
             row["closed"] = row.get("surplus", [])
     pools = {pool["key"]: pool for pool in reset["pools"]}
     scheduled = [day for day in reset["days"] if not day["cancelled"]]

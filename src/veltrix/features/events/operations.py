@@ -386,7 +386,7 @@ class EventOperations:
             raise Problem("precondition_failed")
         patch = build_patch(editable_fields(event))
         command = await self._change_command(
-            request, cached_event, view, patch, versions_form=route != _CHANGE_ROUTE
+            request, cached_event, view, patch, increments_form_version=route != _CHANGE_ROUTE
         )
         envelope = self._submitter.envelope(identity, cached_event, command, content)
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
@@ -398,16 +398,16 @@ class EventOperations:
         view: EventView,
         patch: dict[str, Any],
         *,
-        versions_form: bool,
+        increments_form_version: bool,
     ) -> ChangeEvent:
         """Return the command for a merge patch. Raises `Problem`.
 
-        With `versions_form`, the form's version is increased automatically if the form changes.
+        With `increments_form_version`, a change of the form automatically increases its version.
         """
         event = view.event
         merged_body = convert_body(merge_patch(editable_fields(event), patch), EventIn)
         spec, faults = parse_event_spec(merged_body, cached_event.hashes, event.spec)
-        if versions_form and spec.form != event.spec.form:
+        if increments_form_version and spec.form != event.spec.form:
             spec = replace(spec, form=replace(spec.form, version=spec.form.version + 1))
         old_series = event.spec.series
         keeps_start = spec.remainder().starts_local == event.spec.remainder().starts_local
@@ -421,10 +421,10 @@ class EventOperations:
         )
         published = event.status is not EventStatus.DRAFT
         unordered, before_seq = await self._unordered_types(view, spec) if published else ([], UNSET)
-        check = partial(check_change, event.spec, published=published, unordered=unordered)
-        if published and not faults and "full_refund_until" not in patch and not check(spec):
+        change_faults = partial(check_change, event.spec, published=published, unordered=unordered)
+        if published and not faults and "full_refund_until" not in patch and not change_faults(spec):
             spec = await self._with_full_refund(view, spec)
-        faults += faults_in_body(check(spec), merged_body)
+        faults += faults_in_body(change_faults(spec), merged_body)
         if (sold_day_faults := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
             faults += faults_in_body(sold_day_faults, merged_body)
         if event.draw is not None or view.counters.has_entries:
@@ -636,6 +636,7 @@ async def has_ended_finally(queries: Queries, event: Event, now_ms: int) -> bool
     """Whether the event ended too long ago to be rescheduled or cancelled."""
     if event.status is not EventStatus.ENDED or has_just_ended(event, now_ms, is_unattended=False):
         return False
+    # A longer period applies to an event at which nobody was checked in.
     if not has_just_ended(event, now_ms, is_unattended=True):
         return True
     return bool(await queries.registrations(Filter(event.id, checked_in=True), after=-1, limit=1))

@@ -179,6 +179,7 @@ class DuplicateFinder:
             name = None if contact is None else name_key(contact.name)
             ticket_types = tuple(sorted(ticket.ticket_type for ticket in version.tickets_and_donations()))
             order_number = ""
+            # Ignore an order number that the registrant entered, because it did not come from an import.
             if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT:
                 order_number = contact.metadata.get(ORDER_KEY, "")
             unexpired.append(_ExistingRegistration(command, name, ticket_types, current, order_number))

@@ -7,6 +7,7 @@ a JSON line of `ReadOptions`, followed by the file. It answers with a header lin
 
 from __future__ import annotations
 
+from codecs import BOM_UTF8
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from decimal import Decimal
@@ -112,7 +113,9 @@ def is_ndjson(raw: bytes, *, labelled: bool) -> bool:
     A file that is `labelled` as NDJSON by its Content-Type counts unless it is a workbook. Any other file
     must begin with `{`.
     """
-    return not is_workbook(raw) if labelled else raw.removeprefix(b"\xef\xbb\xbf").lstrip()[:1] == b"{"
+    if labelled:
+        return not is_workbook(raw)
+    return raw.removeprefix(BOM_UTF8).lstrip().startswith(b"{")
 
 
 def read_ndjson(raw: bytes, rows_max: int) -> ImportList:

@@ -65,21 +65,10 @@ UPLOAD_PREFIX: Final = "upl_"
 UPLOAD_MEDIA_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
 # The fields to which a column can be mapped at any event.
 _FIELDS: Final = (
-    *(
-        "name",
-        "first",
-        "last",
-        "email",
-        "categories",
-        "variation",
-        "quantity",
-        "guests",
-        "status",
-        "cancelled",
-    ),
-    *("paid", "price", "order", "buyer_name", "buyer_first", "buyer_last", "buyer_email"),
-    *("locale", "form_version"),
-)
+    "name", "first", "last", "email", "categories", "variation", "quantity", "guests", "status", "cancelled",
+    "paid", "price", "order", "buyer_name", "buyer_first", "buyer_last", "buyer_email", "locale",
+    "form_version",
+)  # fmt: skip
 _METADATA_PREFIX: Final = "metadata."
 _SUMMARY_PREFIX: Final = b'{"summary":'
 
@@ -378,11 +367,9 @@ class ImportJobs:
         raw = b"".join([part async for part in self._files.read(context.organizer, upload.file)])
         cached_event = await self._event_cache.latest(context.event)
         read_options = build_read_options(cached_event.event.spec, self._settings.current.import_max_rows)
-        read_options.columns, read_options.ticket_type, read_options.dates = (
-            params.columns,
-            params.ticket_type,
-            params.dates or "",
-        )
+        read_options.columns = params.columns
+        read_options.ticket_type = params.ticket_type
+        read_options.dates = params.dates or ""
         read_options.tickets = params.tickets or {}
         read_options.reregister_cancelled = params.again
         read_options.arrangement, read_options.statuses = params.arrangement or None, params.statuses or {}
@@ -435,7 +422,8 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
     allowed = _mappable_fields(event)
     mapped = list(body.columns.values())
     for column, field in body.columns.items():
-        if field not in allowed and not (field.startswith(_METADATA_PREFIX) and field != _METADATA_PREFIX):
+        names_metadata_key = field.startswith(_METADATA_PREFIX) and field != _METADATA_PREFIX
+        if field not in allowed and not names_metadata_key:
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(allowed)})
         elif mapped.count(field) > 1:
             yield FieldFault(f"/columns/{column}", "twice")

@@ -97,19 +97,20 @@ def problem_report(number: int, problem: Problem, language: str, headings: Mappi
 
 def _heading_for_pointer(pointer: str, headings: Mapping[str, str]) -> str | None:
     """The column heading for a JSON pointer into a registration request body."""
-    first, _, rest = pointer.removeprefix("/").partition("/")
+    segment, _, rest = pointer.removeprefix("/").partition("/")
     # For a column that is not imported, the pointer contains the heading itself.
-    if first == "unused":
+    if segment == "unused":
         return rest
-    if first == "seats":
+    if segment == "seats":
+        # Skip the ticket's index, as in "/seats/0/attendee/name".
         _, _, rest = rest.partition("/")
-        first, _, rest = rest.partition("/")
-        if first == "attendee":
+        segment, _, rest = rest.partition("/")
+        if segment == "attendee":
             return headings.get(rest)
-        if first != "answers":
+        if segment != "answers":
             return headings.get("categories")
-    if first == "contact":
+    if segment == "contact":
         fields = (rest, "first", "last") if rest == "name" else (rest,)
         names = (prefix + field for prefix in ("buyer_", "") for field in fields)
         return next(filter(None, map(headings.get, names)), None)
-    return headings.get(f"{first}.{rest}" if rest else first)
+    return headings.get(f"{segment}.{rest}" if rest else segment)

@@ -323,10 +323,8 @@ class ImportRun:
                 validated.warnings = row.warnings + self._missing_answers(body, validated.form_version)
                 validated.warnings += self._missing_slots(body)
                 validated.arrangement = self._arrangement(row, body)
-                person_key, row_number = (
-                    (validated.identity.person, validated.identity.name),
-                    row.sheet_row or row.number,
-                )
+                person_key = (validated.identity.person, validated.identity.name)
+                row_number = row.sheet_row or row.number
                 if first_row_by_person.setdefault(person_key, row_number) != row_number:
                     validated.warnings.append(
                         FieldFault("/contact/name", "listed_before", {"row": first_row_by_person[person_key]})
@@ -343,6 +341,7 @@ class ImportRun:
             for ticket in body.tickets
             for key in (ticket.ticket_type, *(ticket.addons or ()))
         )
+        # A price comes from a ticket type, or from a ticket whose price the buyer chose.
         needs_payment_or_hold = spec.holds is not None or any(
             priced and priced.price_minor for priced in (*ticket_types, *body.tickets)
         )
@@ -420,11 +419,12 @@ class ImportRun:
                 existing = None
                 if row.identity is not None:
                     blocking_problem = blocking_problem or (Problem("unavailable") if lock.lost else None)
-                    row.problem, existing = (
-                        (blocking_problem, None)
-                        if blocking_problem
-                        else await self._find_duplicate(duplicates, row.identity, row.source)
-                    )
+                    if blocking_problem:
+                        row.problem = blocking_problem
+                    else:
+                        row.problem, existing = await self._find_duplicate(
+                            duplicates, row.identity, row.source
+                        )
                 task = asyncio.create_task(self._process_row(row, existing))
                 task.add_done_callback(lambda _: in_flight.release())
                 tasks.append(task)

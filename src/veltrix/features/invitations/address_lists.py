@@ -123,6 +123,7 @@ def _join_name_cells(lines: Sequence[str]) -> Iterator[str]:
                 given_name_columns[len(cells)] = column
     for line in lines:
         cells = _CELL_END.split(line)
+        # If no column is known, the default lies past the end, so `parts` is empty.
         name_column = given_name_columns.get(len(cells), len(cells))
         parts = cells[name_column : name_column + 2]
         if " " in "".join(parts) and all(map(is_name, parts)):

@@ -157,17 +157,21 @@ def _parse_mailboxes(entry: str) -> Iterator[PastedPerson]:
 
 def _is_split_by_space(before: Sequence[str], address: str, following: str) -> bool:
     """Whether a stray space may have split the address, so that the remainder could be a stranger's."""
-    if address.startswith("@") or _DOMAIN_END.fullmatch(following):
+    if address.startswith("@") or _DOMAIN_END.fullmatch(following):  # `ada @example.org`, `ada@example .org`
         return True
+    # `ada@example. org`
     if address.endswith(".") and following.isalpha() and following.islower():
         return True
     if not before or not address[0].isalnum():
         return False
     *earlier, word = before
+    # `ada. king@example.org` or `ada . king@example.org`
     if _ADDRESS_START_FRAGMENT.fullmatch(word) or word in (".", "_") or (word.endswith(".") and not earlier):
         return True
+    # A word that the address repeats is a name, as in `Ada ada@example.org`.
     if not word[-1].isalnum() or occurs_in(word, address):
         return False
+    # Otherwise, capitalization tells a name from the start of an address, as in `Ada King ada king@…`.
     if earlier:
         return word.islower() and not earlier[-1].islower()
     return word.islower() or (word.istitle() and word[0].lower() != address[0])

@@ -345,12 +345,12 @@ def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
     The deadline is the organizer's date if that has not passed and is before registration closes. Otherwise
     it is the closing time.
     """
+    # Registration has a closing time only if every sales window has one.
     ends = [window.closes_ms or 0 for window in spec.windows]
     closes_ms = max(ends) if ends and all(ends) else None
-    today, last = (
-        local_datetime(ms, spec.time_zone).date() for ms in (fmt.now_ms, closes_ms or spec.effective_end_ms())
-    )
-    if invitation.answer_by is not None and today <= invitation.answer_by < last:
+    today = local_datetime(fmt.now_ms, spec.time_zone).date()
+    closing_day = local_datetime(closes_ms or spec.effective_end_ms(), spec.time_zone).date()
+    if invitation.answer_by is not None and today <= invitation.answer_by < closing_day:
         day = fmt.day(invitation.answer_by, spec.time_zone)
         return str(texts(fmt.language, "pages")["invitation"]["by_day"].format(day=day))
     return "" if closes_ms is None else event_deadline(closes_ms, spec, fmt, "by")

@@ -171,8 +171,7 @@ class InvitationStore:
         After number 240, ten invitations start at 241, but eleven start at 251.
         """
         last = await self.last_number(event.organizer, event.id)
-        # `-last` modulo the block size is the room left in the last block.
-        return last + 1 if count <= -last % _BLOCK_SIZE else first_of_next_block(last)
+        return last + 1 if count <= _room_after(last) else first_of_next_block(last)
 
     async def add(self, event: Event, first: int, invitations: Sequence[Invitation], message: str) -> None:
         """Store the invitations atomically, numbered from `first`."""
@@ -219,7 +218,12 @@ def companions_allowed(event: Event, invitation: Invitation) -> int:
 
 def first_of_next_block(number: int) -> int:
     """Return the first number of the block after that of `number`: 251 for 1 to 250, and 1 for 0."""
-    return number + -number % _BLOCK_SIZE + 1
+    return number + _room_after(number) + 1
+
+
+def _room_after(number: int) -> int:
+    """Return how many numbers follow `number` in its block: 10 for 240, and 0 for 250 or 0."""
+    return -number % _BLOCK_SIZE
 
 
 def _append_to_block(block: Block, invitations: Sequence[Invitation], message: str) -> None:

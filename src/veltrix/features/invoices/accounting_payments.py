@@ -81,18 +81,24 @@ def cash_lines(entries: Iterable[tuple[CashEntry, CashDetails]]) -> list[CashLin
         share = CashLine(row, entry, details, amount_minor, [entry.order], {row.registration}, paid)
         # A reversal joins the line of the payment that it undoes. Any other share joins the line with the
         # same kind, id and day, or starts that line.
-        line = payments.get(entry.payment) if entry.kind is EntryKind.REVERSAL else None
-        line = line or lines_by_id.setdefault((entry.kind, entry.refund or entry.payment, entry.day), share)
-        if line is not share:
+        line_id = (entry.kind, entry.refund or entry.payment, entry.day)
+        if entry.kind is EntryKind.REVERSAL and entry.payment in payments:
+            line = payments[entry.payment]
             line.absorb(share)
+        elif line_id in lines_by_id:
+            line = lines_by_id[line_id]
+            line.absorb(share)
+        else:
+            line = lines_by_id[line_id] = share
         if entry.kind is EntryKind.PAYMENT:
             payments[entry.payment] = line
     return _join_shares(line for line in lines_by_id.values() if line.amount_minor)
 
 
 def _sort_key(row: JournalRow) -> tuple[str, int, int, int, int]:
-    """Sort by the day of the entry (`row.row`), and then by position in the journal."""
-    return row.row.day, row.at_ms, row.partition, row.seq, row.index
+    """Sort by the day of the row's entry, and then by position in the journal."""
+    entry = row.row
+    return entry.day, row.at_ms, row.partition, row.seq, row.index
 
 
 def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
@@ -106,8 +112,10 @@ def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
     for line in lines:
         entry = line.entry
         key = entry.kind, entry.payer, entry.day, entry.source, line.details.reference, line.row.currency
-        goes_to_payer = entry.kind in (*REFUND_KINDS, *CHARGEBACK_KINDS)
-        may_be_share = entry.source is not MoneySource.PROVIDER if goes_to_payer else line.details.is_legacy
+        if entry.kind in (*REFUND_KINDS, *CHARGEBACK_KINDS):
+            may_be_share = entry.source is not MoneySource.PROVIDER
+        else:
+            may_be_share = line.details.is_legacy
         earlier = latest.get(key) if may_be_share else None
         if earlier is not None and earlier.registrations.isdisjoint(line.registrations):
             earlier.absorb(line)

@@ -49,6 +49,7 @@ class _Relations:
         self._neighbours = defaultdict[Hashable, set[Hashable]](set)
 
     def link(self, nodes: set[Hashable], *, is_needed: bool) -> None:
+        """Connect the nodes. If any is needed, mark everything that they reach, which empties `nodes`."""
         if is_needed or nodes & self.needed:
             while nodes:
                 self.needed.add(node := nodes.pop())

@@ -291,11 +291,11 @@ class Bill:
         """
         command = self.command(prefix, language, payload)
         repeated = self._legacy_transferred_charges.lines if self.has_journal else ()
+        others_paid_minor = (command.others_paid_minor or 0) + self._legacy_transferred_charges.paid_minor
         return replace(
             command,
             others=(*repeated, *(command.others or ())) or UNSET,
-            others_paid_minor=(command.others_paid_minor or 0) + self._legacy_transferred_charges.paid_minor
-            or UNSET,
+            others_paid_minor=others_paid_minor or UNSET,
             # The transferred tickets for which another registration has already issued a credit note.
             elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
         )

@@ -266,9 +266,9 @@ def invoice_request_deadline_ms(spec: EventSpec) -> int:
     year, month_index = divmod(
         last_event_day.year * 12 + last_event_day.month - 1 + limits.INVOICE_MONTHS, 12
     )
-    last_request_day = date(
-        year, month_index + 1, min(last_event_day.day, monthrange(year, month_index + 1)[1])
-    )
+    month = month_index + 1
+    _, days_in_month = monthrange(year, month)
+    last_request_day = date(year, month, min(last_event_day.day, days_in_month))
     return instant_ms(f"{last_request_day + timedelta(days=1)}T00:00", spec.time_zone)
 
 

@@ -498,7 +498,7 @@ def _repeats_open_invoice(
     printed_names = previous_texts.names
     invoiced_numbers = {number for line in bill.invoiced_lines for number in line.ticket_numbers}
     has_current_names = all(
-        name == printed_names[number] if number in printed_names else name in printed_names.values()
+        (name == printed_names[number]) if number in printed_names else (name in printed_names.values())
         for number, name in texts.names.items()
         if number in invoiced_numbers
     )

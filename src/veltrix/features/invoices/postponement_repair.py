@@ -55,9 +55,9 @@ class PostponementRepair:
         events: dict[str, int | None] = {}
         async for page in fact_pages(self._ports.queries, partition):
             for event in filter(None, (numbered.fact.event_after for numbered in page)):
-                if event.spec.postponed_ms or (
-                    event.id in events and event.status is not EventStatus.CANCELLED
-                ):
+                # A cancellation dropped the postponement, so its fact must not count as a new date.
+                may_have_new_date = event.id in events and event.status is not EventStatus.CANCELLED
+                if event.spec.postponed_ms or may_have_new_date:
                     events[event.id] = event.spec.postponed_ms
             await pause()
         return events

@@ -105,7 +105,7 @@ def _apply_charges(tickets: dict[int, _Ticket], charges: Sequence[Charge]) -> No
     changes = Counter[tuple[int, str, str, Pot]]()
     for charge in charges:
         changes[charge.ticket_number, charge.order, charge.ticket_type, charge.pot] += charge.amount_minor
-    tickets_to_reweight = {key[0] for key, change_minor in changes.items() if not change_minor}
+    tickets_to_reweight = {number for (number, *_), change_minor in changes.items() if not change_minor}
     for charge in charges:
         ticket = tickets[charge.ticket_number]
         ticket.charged[charge.tax_bp] = ticket.charged.get(charge.tax_bp, 0) + charge.amount_minor

@@ -26,6 +26,7 @@ from veltrix.ports.queries import Filter
 
 _NEVER: Final = 0
 _RETRY_MS: Final = 1_000
+_BEFORE_FIRST_ARRIVAL: Final = -1
 
 
 class VatCorrections:
@@ -53,7 +54,9 @@ class VatCorrections:
         event, changed_ms = change
         now_ms = self._ports.clock.now_ms()
         await self._records.add(
-            self._records.new(organizer, f"{event}/{changed_ms}", -1, now_ms, event=event, due_ms=now_ms)
+            self._records.new(
+                organizer, f"{event}/{changed_ms}", _BEFORE_FIRST_ARRIVAL, now_ms, event=event, due_ms=now_ms
+            )
         )
         self.work.wake()
 
@@ -62,7 +65,8 @@ class VatCorrections:
         await queries.sync_reads()  # a former database primary may lack the change or the newest orders
         page = await queries.registrations(Filter(record.document.event), record.value, limits.JOB_CHUNK)
         if not page and record.value < 0:
-            # Under earlier rules, a later correction has the same id.
+            # The event has no registrations. Free the id, which a later correction reuses under earlier
+            # rules.
             await self._records.remove(record.document.organizer, record.id)
             return
         cached_event = await self._event_cache.latest(record.document.event)

@@ -140,10 +140,13 @@ class FactConverter:
                 # Append to the order's space-separated list of registration ids.
                 page.put(order, (page.get(order) or b"") + f" {registration.id}".encode())
             if registration is not None and (rows := await self._rows(page, numbered, registration)):
-                row_context = fact.organizer, fact.event, registration.id, _currency(registration, page)
+                currency = _currency(registration, page)
                 page.batch.rows += [
                     JournalRow(
-                        *row_context,
+                        fact.organizer,
+                        fact.event,
+                        registration.id,
+                        currency,
                         partition,
                         numbered.seq,
                         index,
@@ -241,8 +244,8 @@ def _derived_entries(fact: Fact, before: Account, after: Account, fact_day: str)
     earlier_payments = {payment.id for payment in before.payments}
     entries = []
     for entry in entries_between(before, after, fact_day):
-        if entry.from_pot is entry.to_pot is Pot.OUTSIDE:  # a refund was only merged or renamed
-            continue
+        if entry.from_pot is Pot.OUTSIDE and entry.to_pot is Pot.OUTSIDE:
+            continue  # a refund was only merged or renamed
         if fact.kind in _TRANSFERS:
             entries.append(_as_move(entry, fact_day))
         elif entry.kind is EntryKind.PAYMENT and fact.reason == REFUND_FAILED:

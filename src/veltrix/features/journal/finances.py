@@ -206,19 +206,17 @@ class FinanceOperations:
         """Add the amounts that count in a later month because their own month was already closed."""
         closed_months = await self._closings.load(selection.organizer)
         month = selection.month
+
+        def accounting_month(journal_row: JournalRow) -> str:
+            return closed_months.month_of_fact(journal_row.row.day, journal_row.partition, journal_row.seq)
+
         async for journal_row, amount_minor in self._late_cash_rows(selection, month, next_month(month)):
-            if (
-                closed_months.month_of_fact(journal_row.row.day, journal_row.partition, journal_row.seq)
-                != month
-            ):
+            if accounting_month(journal_row) != month:
                 totals[journal_row.currency].booked_later_minor += amount_minor
         async for journal_row, amount_minor in self._late_cash_rows(
             selection, first_month="", end_month=month
         ):
-            if (
-                closed_months.month_of_fact(journal_row.row.day, journal_row.partition, journal_row.seq)
-                == month
-            ):
+            if accounting_month(journal_row) == month:
                 totals[journal_row.currency].from_closed_months_minor += amount_minor
 
     async def _late_cash_rows(
@@ -374,8 +372,16 @@ class FinanceOperations:
 def _provider_row_out(row: ProviderRow) -> ProviderRowOut:
     movement = row.movement
     return ProviderRowOut(
-        *(movement.id, row.provider, row.day, movement.kind, movement.amount_minor, movement.fee_minor),
-        *(movement.currency, movement.payment if row.event else None, row.event or None, row.account_id),
+        id=movement.id,
+        provider=row.provider,
+        day=row.day,
+        kind=movement.kind,
+        amount_minor=movement.amount_minor,
+        fee_minor=movement.fee_minor,
+        currency=movement.currency,
+        payment=movement.payment if row.event else None,
+        event=row.event or None,
+        account=row.account_id,
     )
 
 

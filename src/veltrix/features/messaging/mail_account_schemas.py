@@ -136,11 +136,13 @@ def parse_account(
     if not password and stored and imap in (None, stored.imap):
         stored_login = (stored.host, stored.port, stored.security, stored.username, stored.microsoft)
         password = stored.password if stored_login == (host, port, security, username, microsoft_app) else ""
+    # An explicitly empty username means no login, but Microsoft accounts and IMAP inboxes need one.
+    lacks_required_login = body.username is not UNSET and not username and bool(microsoft_app or imap)
     # Each check is (field, error code, a value that is truthy if the field is valid).
     checks = (
         ("/host", AccountFault.UNKNOWN_HOST.value, host),
         ("/imap/host", "mail_imap_server", not imap or imap.host),
-        ("/username", "missing", username or body.username is UNSET or not (microsoft_app or imap)),
+        ("/username", "missing", not lacks_required_login),
         ("/username", "mail_invisible", username.isprintable()),
         ("/password", "mail_password_again" if stored else "missing", password or not username),
         ("/password", "mail_invisible", password.isprintable()),

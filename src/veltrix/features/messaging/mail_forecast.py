@@ -71,9 +71,13 @@ class MailForecastOperations:
             raise invalid_query("bulk", "wrong_value", expected="true, false")
         target, budget = await self._backlog.route(organizer)
         due_ms = now_ms = self._clock.now_ms()
-        if budget and (mails := int(additional) + await self._count_waiting(organizer, target, priority)):
-            usage, _ = await self._store.mail_usage(target)
-            due_ms = min(budget.due_ms(usage, priority, now_ms, mails - 1), now_ms + _MAIL_FORECAST_MAX_MS)
+        if budget:  # a budget without limits is false
+            mail_count = int(additional) + await self._count_waiting(organizer, target, priority)
+            if mail_count:
+                usage, _ = await self._store.mail_usage(target)
+                mails_before_last = mail_count - 1
+                last_mail_ms = budget.due_ms(usage, priority, now_ms, mails_before_last)
+                due_ms = min(last_mail_ms, now_ms + _MAIL_FORECAST_MAX_MS)
         return MailForecast(SendingLimits.of(budget), format_timestamp(due_ms) if due_ms > now_ms else None)
 
     async def _count_waiting(self, organizer: str, target: str, priority: Priority) -> int:

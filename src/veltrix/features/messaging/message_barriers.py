@@ -74,6 +74,7 @@ class MessageBarrierStore:
         ]
 
     async def versions(self, organizer: str) -> dict[str, int]:
+        """Return the version of each event at its oldest active barrier, by event id."""
         versions: dict[str, int] = {}
         for barrier in await self.active(organizer):
             versions |= barrier.versions

@@ -158,18 +158,16 @@ class Message(msgspec.Struct):
         if send is None or self.status is not MessageStatus.SCHEDULED:
             return None
         is_timed_after_postponement = send.when is When.AT and self.changed_ms > event.moves.rescheduled_ms
-        if not (
-            event.spec.has_date()
-            or send.when is When.NOW
-            or is_timed_after_postponement
-            or self.after_cancellation
-        ):
+        needs_no_date = send.when is When.NOW or is_timed_after_postponement or self.after_cancellation
+        if not (event.spec.has_date() or needs_no_date):
             return None
         return message_due_ms(send, event)
 
     def is_missed(self, event: Event) -> bool:
         """Whether a rescheduling has moved the sending time into the past."""
-        return 0 < (self.due_ms(event) or 0) < event.moves.rescheduled_ms
+        due_ms = self.due_ms(event)
+        # A due time of 0 means "immediately", which cannot be missed.
+        return due_ms is not None and 0 < due_ms < event.moves.rescheduled_ms
 
     def as_missed(self) -> Message:
         """Return the message as a draft, for which the organizer gets a task."""
@@ -301,7 +299,8 @@ def without_donors(
         ticket_type.key for ticket_type in ticket_types if ticket_type.is_for_people
     )
     selects_individuals = not to.keys().isdisjoint(("registrations", "q", "tag"))
-    is_about_money = "pending" in to or PaymentState.PAID not in to.get("payment", "paid").split(",")
+    excludes_paid_orders = "payment" in to and PaymentState.PAID not in to["payment"].split(",")
+    is_about_money = "pending" in to or excludes_paid_orders
     if has_donations and attendee_type_keys and not (selects_individuals or is_about_money):
         return {"category": attendee_type_keys, **to}
     return dict(to)

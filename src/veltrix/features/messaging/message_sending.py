@@ -301,13 +301,14 @@ class MessageSender:
         send = message.body.send
         assert send is not None, "a scheduled message has a sending time"
         event = (await self._event_cache.latest(event.id)).event
-        if (due_ms := message.due_ms(event)) is None:
+        if (due_ms := message.due_ms(event)) is None:  # the event is postponed, and has no new date yet
             due_ms = limits.CLOCK_MAX_MS
         if barrier is None and due_ms <= now_ms:
             await self._add_barrier(context.key, message, event.id)
             event = (await self._event_cache.latest(event.id)).event  # the barrier holds back later changes
-        is_already_sent = barrier is not None and send.when is When.NOW
-        if not is_already_sent and _is_cancelled_since(message, event):
+        # An immediate message got its barrier when it was saved, so a later cancellation waits for it.
+        precedes_cancellation = barrier is not None and send.when is When.NOW
+        if not precedes_cancellation and _is_cancelled_since(message, event):
             return await self._finish(record, "cancelled")
         if send.when is When.BEFORE_START and event.spec.has_begun(now_ms):
             return await self._finish(record, "late")

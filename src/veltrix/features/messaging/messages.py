@@ -260,9 +260,10 @@ class MessageOperations:
         record = await self._load_if_match(request)
         status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
         waiting_mails = deliveries_out(status_counts).waiting
-        is_sending = record.value.status is MessageStatus.SENDING
+        status = record.value.status
         # SENT only means that all mails are queued. Those that still wait can be stopped.
-        if not is_sending and not (record.value.status is MessageStatus.SENT and waiting_mails):
+        is_sending = status is MessageStatus.SENDING or (status is MessageStatus.SENT and waiting_mails > 0)
+        if not is_sending:
             # Mark the message as stopped before deleting it, so that its job cannot begin sending.
             stopped = msgspec.structs.replace(record.value, status=MessageStatus.STOPPED)
             if await self._records.change(record, stopped) is None:

@@ -57,6 +57,12 @@ class OptedInContact(NamedTuple):
     locale: str
 
 
+class _CachedCount(NamedTuple):
+    counted_s: float
+    result: tuple[int, bool]
+    """The return value of `PastAttendees.count`."""
+
+
 class PastAttendees:
     def __init__(
         self,
@@ -75,10 +81,7 @@ class PastAttendees:
         self._notification = notification
         self._people = people
         self._hashes = AddressHashes.from_secret(signer.secret)
-        # Maps event ids to (time of counting, result of `count`).
-        self._count_cache: LRUCache[tuple[str, ...], tuple[float, tuple[int, bool]]] = LRUCache(
-            _COUNT_CACHE_SIZE
-        )
+        self._count_cache: LRUCache[tuple[str, ...], _CachedCount] = LRUCache(_COUNT_CACHE_SIZE)
 
     async def load_events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
         """Load past events, the latest first. Raises `Problem` for an event that the key cannot see, that is
@@ -135,11 +138,10 @@ class PastAttendees:
             if person is None or not person.email or person.answers.get(NEWS_QUESTION) is not True:
                 continue
             later_events = (event, *past_events[:event_index])
-            if not [
-                later_event
-                for later_event in later_events
-                if await self._is_registered(later_event, person.email)
-            ]:
+            is_registered_per_event = [
+                await self._is_registered(later_event, person.email) for later_event in later_events
+            ]
+            if not any(is_registered_per_event):
                 contacts.append(OptedInContact(registration, person.email, person.name, person.locale))
         return contacts
 
@@ -152,10 +154,10 @@ class PastAttendees:
         cache_key = tuple(cached_event.event.id for cached_event in (event, *past_events))
         now_s = self._clock.monotonic_s()
         cached = self._count_cache.get(cache_key)
-        if cached is None or cached[0] + _PAST_ATTENDEE_COUNT_TTL_S < now_s:
-            cached = now_s, await self._count_uncached(event, past_events)
+        if cached is None or cached.counted_s + _PAST_ATTENDEE_COUNT_TTL_S < now_s:
+            cached = _CachedCount(now_s, await self._count_uncached(event, past_events))
         self._count_cache[cache_key] = cached
-        return cached[1]
+        return cached.result
 
     async def _count_uncached(
         self, event: CachedEvent, past_events: Sequence[CachedEvent]

@@ -115,7 +115,7 @@ class SuppressionService:
             faults += check_line("/detail", body.detail)
         spellings = stored_email_forms(body.email)
         if not spellings:
-            faults[:0] = check_email("/email", body.email)
+            faults = [*check_email("/email", body.email), *faults]
         if faults:
             raise invalid_body(*faults)
         address_hash = self.hashes.of(organizer, spellings[0])
@@ -123,9 +123,8 @@ class SuppressionService:
         suppression = Suppression(organizer, address_hash, body.category, Reason.MANUAL, now_ms, body.detail)
         added = await self.notification_ports.notification_settings.suppress([suppression])
         stored = await suppressions_of(self.notification_ports, organizer, [address_hash])
-        return next(
-            (existing for existing in stored if existing.category == body.category), suppression
-        ), bool(added)
+        current = next((existing for existing in stored if existing.category == body.category), suppression)
+        return current, bool(added)
 
     async def remove(self, organizer: str, address: str, category: str, by: str) -> None:
         """Remove the suppression of an address, given in plain text or as its hash.

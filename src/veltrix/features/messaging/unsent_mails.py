@@ -100,7 +100,8 @@ class UnsentMails:
                 if notice.event and notice.event not in is_upcoming:
                     is_upcoming[notice.event] = await self._is_upcoming(notice.event)
                 is_recent = self._clock.now_ms() - notice.created_ms < limits.UNSENT_BOOKING_MAILS_MS
-                if is_upcoming.get(notice.event, is_recent):
+                is_still_relevant = is_upcoming[notice.event] if notice.event else is_recent
+                if is_still_relevant:
                     waiting.append(delivery)
             yield waiting
 

@@ -273,8 +273,9 @@ class WebhookOperations:
     async def _response_with_secret(self, created: EndpointWithSecret) -> JsonResponse[EndpointMade]:
         body = EndpointMade(await self._response(created.endpoint), created.secret)
         headers = [(b"location", f"/v1/endpoints/{created.endpoint.id}".encode())]
-        # The `REPLAYED` header is added only for a repeated request.
-        return json_response(body, 201, headers + [REPLAYED] * created.replayed)
+        if created.replayed:
+            headers.append(REPLAYED)
+        return json_response(body, 201, headers)
 
 
 def request_id(organizer: str, request: RequestIdentity) -> str:

@@ -223,8 +223,9 @@ class BrandingOperations:
             previous.languages if body.languages is UNSET else tuple(map(canonical_tag, body.languages))
         )
         aliases = previous.aliases
-        if (alias := fields.pop("alias")) not in (UNSET, previous.alias):
-            aliases = await self._aliases.choose(aliases, alias)
+        requested_alias = fields.pop("alias")  # stored as the first of `aliases`
+        if requested_alias is not UNSET and requested_alias != previous.alias:
+            aliases = await self._aliases.choose(aliases, requested_alias)
         stored = StoredBranding(**fields, aliases=aliases)
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)

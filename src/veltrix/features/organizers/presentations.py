@@ -150,13 +150,18 @@ class PresentationOperations:
         """Validate and save the presentation of an event or series. Raises `Problem`."""
         await self._gateway.require_rules(0, Since.PRESENTATIONS)  # partition 0 stands for the deployment
         stored = await self._store.load(organizer, owner, series)
-        pictures = stored.pictures()
-        added = {card.picture for section in body.sections for card in section.cards} - pictures
-        pictures |= {name for name in sorted(added) if await self._images.exists(organizer, name)}
+        valid_pictures = stored.pictures()
+        new_pictures = {card.picture for section in body.sections for card in section.cards} - valid_pictures
+        valid_pictures |= {
+            name for name in sorted(new_pictures) if await self._images.exists(organizer, name)
+        }
         # A client may send back what it has read, even if that names a ticket type that was deleted since.
-        parser = _Parser(
-            {*ticket_types, *stored.ticket_type_instructions, *(stored.join_ticket_types or ())}, pictures
-        )
+        valid_ticket_types = {
+            *ticket_types,
+            *stored.ticket_type_instructions,
+            *(stored.join_ticket_types or ()),
+        }
+        parser = _Parser(valid_ticket_types, valid_pictures)
         await self._store.save(organizer, owner, parser.parse(body), series)
         return await self.load(organizer, owner, series)
 

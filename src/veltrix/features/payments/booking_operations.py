@@ -273,9 +273,10 @@ class BookingPaymentOperations:
         """Build the response from the current state of the occurrences that the caller may see."""
         registration = await self._queries.registration(access.registration.id) or access.registration
         booking = await self._actions.booking_lookup.order_occurrences(registration)
-        visible = occurrences = booking.held
+        all_held = booking.held
+        visible = all_held
         if access.link is None and request.key is not None:
-            visible = [booked for booked in occurrences if request.key.can_access_event(booked.event.id)]
+            visible = [booked for booked in all_held if request.key.can_access_event(booked.event.id)]
             transferred = [
                 booked for booked in booking.transferred if request.key.can_access_event(booked.event.id)
             ]
@@ -291,7 +292,7 @@ class BookingPaymentOperations:
             due_minor=booking.due_minor,
         )
         # These fields describe the whole booking, so the caller must be allowed to see all of it.
-        if len(visible) == len(occurrences) > 1:
+        if len(all_held) > 1 and len(visible) == len(all_held):
             body.given_up = all_cancelled(visible) or UNSET
             body.refund = _refund_out(await self._actions.booking_lookup.refund_group(registration))
         return body

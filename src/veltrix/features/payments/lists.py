@@ -165,7 +165,7 @@ class PaymentListOperations:
             assert isinstance(entry, Entry), "only entries move money"
             if entry.kind is EntryKind.REFUND:
                 sent_ms_by_refund[entry.refund] = journal_row.at_ms
-            elif entry.kind in CHARGEBACK_KINDS or entry.refund:
+            elif entry.kind in CHARGEBACK_KINDS or entry.refund:  # `refund` is the id of a returned refund
                 # One movement may be booked as several entries with the same sequence number. Sum them.
                 subtotal = movements.get((journal_row.seq, entry.kind))
                 amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor

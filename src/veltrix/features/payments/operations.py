@@ -197,11 +197,17 @@ def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
     newest with the body's reference, or else the newest of all.
     """
     candidates = [line for line in statement.payments if body.payment in (UNSET, line.payment.id)]
-    lines = [line for line in candidates if line.held_minor]
-    lines = [line for line in lines if body.reference and line.payment.reference == body.reference] or lines
-    if not lines or lines[-1].reversible_minor < -body.amount_minor:
-        raise reversal_problem(lines[-1:] or candidates[-1:], -body.amount_minor)
-    return lines[-1]
+    amount_minor = -body.amount_minor
+    unrefunded = [line for line in candidates if line.held_minor]
+    if not unrefunded:
+        raise reversal_problem(candidates[-1:], amount_minor)
+    with_reference = [
+        line for line in unrefunded if body.reference and line.payment.reference == body.reference
+    ]
+    newest = (with_reference or unrefunded)[-1]
+    if newest.reversible_minor < amount_minor:
+        raise reversal_problem([newest], amount_minor)
+    return newest
 
 
 def reversal_problem(lines: Iterable[PaymentLine], amount_minor: int) -> Problem:
@@ -319,6 +325,7 @@ class ManualPaymentOperations:
         chosen_options = [
             name for name in ("percent", "keep", "from_day", "elsewhere", "unused") if getattr(body, name)
         ]
+        # Only `percent` and `keep` pass this check together.
         if len(chosen_options) > 1 and (body.from_day or body.elsewhere or body.unused):
             raise invalid_body(
                 FieldFault(f"/{chosen_options[-1]}", "one_decision", {"other": chosen_options[0]})

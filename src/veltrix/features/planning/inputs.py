@@ -148,7 +148,7 @@ class Setup:
     def __post_init__(self) -> None:
         _require("cores", self.cores, 1, limits.PLAN_CORES_MAX)
         _require("memory_bytes", self.memory_bytes, 1)
-        _require("http_processes", self.http_processes, int(self.is_cluster), limits.PLAN_CORES_MAX)
+        _require("http_processes", self.http_processes, 1 if self.is_cluster else 0, limits.PLAN_CORES_MAX)
         _require("deciders", self.deciders, 1, limits.PLAN_CORES_MAX if self.is_cluster else 1)
         _require("connections", self.connections, 1)
         _require("cores_taken", self.cores_taken, 0, self.cores - 0.1)

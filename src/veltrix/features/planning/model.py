@@ -321,7 +321,7 @@ class _Run:
         self._delayed_mails: list[tuple[Group, float]] = []
         self._start_s = self._rush_duration_s = 0.0
         self._queue = _Queue()
-        self._typing: deque[tuple[float, Group]] = deque()
+        self._typing: deque[tuple[float, Group]] = deque()  # each with the time at which it sends its order
         self._free_orders = situation.seats / situation.seats_per_order
         self._free_waitlist = float(situation.waitlist)
         self._arrived = self._people_in_form = self._polling = 0.0
@@ -410,7 +410,7 @@ class _Run:
             self._advance(Group(request, served, group.due_s), self._start_s + max(used.values()))
         self._rush_duration_s = self._rush_duration_s + self._tick_s if self._queue else 0.0
         # Release the delayed mails if the queue is empty, or if the rush has outlasted the longest delay.
-        if not 0 < self._rush_duration_s < self._mail_delay_s:
+        if self._rush_duration_s == 0 or self._rush_duration_s >= self._mail_delay_s:
             for accepted, accepted_s in self._delayed_mails:
                 self._mails.add(accepted, self._start_s, max(self._start_s, accepted_s))
             self._delayed_mails.clear()
@@ -419,7 +419,7 @@ class _Run:
 
     def _resolve_request(self, request: Request) -> tuple[Request, float]:
         """Return the request's variant given the remaining seats, and the most people that it applies to."""
-        if request in _SOLD_OUT_VARIANTS and not self._free_orders + self._free_waitlist:
+        if request in _SOLD_OUT_VARIANTS and self._free_orders + self._free_waitlist == 0:
             return _SOLD_OUT_VARIANTS[request], math.inf
         if request is not Request.ORDER:
             return request, math.inf

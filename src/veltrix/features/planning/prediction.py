@@ -311,8 +311,9 @@ def _with_draw(
     sold_out_s = baseline.likely.sold_out_s
     max_entries = limits.DRAW_ENTRIES_MAX * situation.events
     is_race = sold_out_s is not None and sold_out_s <= _PLAN_DRAW_SOLD_OUT_S
-    is_oversubscribed = 0 < _PLAN_DRAW_DEMAND * situation.seats <= situation.people <= max_entries
-    if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):
+    is_oversubscribed = situation.seats > 0 and situation.people >= _PLAN_DRAW_DEMAND * situation.seats
+    has_room_for_all = situation.people <= max_entries
+    if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed and has_room_for_all):
         return None
     alternative = _run(replace(_as_draw_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
     if alternative.verdict.rank > baseline.verdict.rank:

@@ -90,6 +90,7 @@ class PrintPreviewOperations:
         people = await self._people.load_sample(cached_event, fields, language)
         others = [person for person in people if person["name"] != people[0]["name"]]
         data = await self._layouts.badges(cached_event.event, badges, preview_sheet(sheet), language)
+        # The sample is sorted by the length of the name, so the last one is the shortest.
         return data | {"people": [people[0], *others[-1:]], "outlined": True}
 
     async def _certificates(

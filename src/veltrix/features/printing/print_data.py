@@ -129,6 +129,7 @@ def _selected_rows(order_rows: list[ExportedTicket], selection: Mapping[str, str
     If no single ticket has them all, the whole order counts, as in the console's list of people.
     """
     active = [row for row in order_rows if row.status == "active"]
+    # The numbers of the matching tickets. An add-on's `addon_to` is the number of its ticket.
     numbers = {row.number for row in active if row.addon_to is None}
     for name in selection.keys() & {"category", "addon"}:
         keys = selection[name].split(",")

@@ -215,6 +215,7 @@ class PrintOperations:
         design = _override_design(query, (await self._designs.find(cached_event.event)).badges)
         sheet = find_label_sheet(design.labels)
         assert sheet is not None, "the design was checked"
+        # Finding a single ticket needs the codes, even if the design does not print them.
         fields = PrintedFields(design.question, design.codes or bool(ticket_code), design.colours)
         throttle = self._create_throttle()
         people = await self._people.load_selected(cached_event, query, fields, language, throttle)

@@ -158,11 +158,10 @@ def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
         )
         target.write(pages if isinstance(pages, bytes) else pages[0])
         return
-    pdf = typst_compiler().compile(
-        template, format="pdf", sys_inputs={"data": data}, pdf_tags=not request.first
-    )
+    is_part = request.first != 0  # of a merged PDF
+    pdf = typst_compiler().compile(template, format="pdf", sys_inputs={"data": data}, pdf_tags=not is_part)
     assert isinstance(pdf, bytes), "a PDF is one file"
-    if request.first:
+    if is_part:
         part, pdf = renumber_objects(pdf, request.first)
         target.write(msgspec.json.encode(part) + b"\n")
     target.write(pdf)

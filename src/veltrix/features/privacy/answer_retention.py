@@ -221,7 +221,10 @@ class AnswerRetention:
         version = registration.version
         form = cached_event.event.spec.form
         for ticket_number, person in ((None, contact), *guests.items()):
-            if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
+            if person is None:
+                continue
+            stripped = without_answers(person, form)
+            if stripped == person and not has_notes:
                 continue
             command = await self._reencrypt_command(cached_event, registration, stripped, ticket_number)
             if not await self._commands.submit_one(cached_event, command, version):
@@ -232,7 +235,10 @@ class AnswerRetention:
             self._ports.vault, cached_event.event.id, [former.payload for former in former_holders]
         )
         for former, person in zip(former_holders, people, strict=True):
-            if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
+            if person is None:
+                continue
+            stripped = without_answers(person, form)
+            if stripped == person and not has_notes:
                 continue
             payload = await encrypt_replacement(
                 self._submitter, cached_event, registration.id, stripped, former.payload

@@ -479,14 +479,14 @@ class PersonalDataExportOperations:
 def _remove_hash_collisions(export: KeptEvent, event_data: SubjectEventData, email: str) -> None:
     """Remove data of another person to whose address release 0.1 gave the same hash."""
 
-    def is_other(text: str) -> bool:
+    def collides(other_email: str) -> bool:
         # The forms after the first are the normalizations of older releases.
-        return email in stored_email_forms(text)[1:]
+        return email in stored_email_forms(other_email)[1:]
 
     foreign_ids = {
         registration.id
         for registration in export.registrations
-        if registration.contact and is_other(registration.contact.email)
+        if registration.contact and collides(registration.contact.email)
     }
     export.registrations = [
         registration for registration in export.registrations if registration.id not in foreign_ids
@@ -506,7 +506,7 @@ def _remove_hash_collisions(export: KeptEvent, event_data: SubjectEventData, ema
     export.decisions = [
         decision
         for decision in export.decisions
-        if decision.data is None or not is_other(decision.data.email)
+        if decision.data is None or not collides(decision.data.email)
     ]
 
 

@@ -477,7 +477,8 @@ class ErasureOperations:
         ]
         for former_order, owner_hash, payload in owners:
             usage = usages.get(payload.key_id)
-            if usage is None or (usage.is_own_data and former_order is not UNSET):
+            is_former_holder = former_order is not UNSET
+            if usage is None or (usage.is_own_data and is_former_holder):
                 continue
             (data,) = await decrypt_payloads(self._ports.vault, cached_event.event.id, [payload])
             if data is None:

@@ -75,6 +75,7 @@ class NewsConsents:
         self._submitter = submitter
         self._commands = system_commands
         self._reviews = RecordStore(ports.documents, signer, ports.entropy, "consent_review", ConsentReview)
+        """One record per organizer, with the organizer's name as its id."""
         self._work = DueWork(WorkKind.CONSENT, self._reviews, self._step, retries, concurrency=1)
 
     async def run(self) -> None:

@@ -595,9 +595,8 @@ class RegistrationOperations:
             if registration is None:
                 raise Problem("unknown_registration")
             cached_event = await self._event_cache.find(registration.event)
-            if cached_event.event.organizer != key.organizer or not key.can_access_event(
-                cached_event.event.id
-            ):
+            event = cached_event.event
+            if event.organizer != key.organizer or not key.can_access_event(event.id):
                 raise Problem("unknown_registration")
             return RegistrationAccess(registration, cached_event)
         request.key = None

@@ -181,9 +181,10 @@ class BookingLookup:
         ]
         if not any(step.id == registration.id for history in untransferred for step in history):
             return own_occurrence_only  # a new holder has rebooked it
+        current_registrations = [history[-1] for history in untransferred]
         occurrences = {
             current.id: await self._with_event(current)
-            for *_, current in untransferred
+            for current in current_registrations
             if await is_same_person(self._ports.vault, registration, current)
         }
         occurrences[registration.id] = own_occurrence_only[0]
@@ -237,12 +238,13 @@ class BookingLookup:
             registrations.append(loaded)
             rebooked_ids = [loaded.account.rebooked.to] if loaded.account and loaded.account.rebooked else []
             # Extending `ids` makes this loop visit the newly found registrations too.
-            ids += [
+            new_ids = [
                 new_id
                 for new_id in (*transferred_registration_ids(loaded), *rebooked_ids)
                 if new_id not in known_ids
             ]
-            known_ids.update(ids[len(known_ids) :])
+            ids += new_ids
+            known_ids.update(new_ids)
         return registrations
 
     async def holds_pass(self, visit: Registration) -> bool:

@@ -148,7 +148,8 @@ def withdraw_consent(person: Person, key: str, time: str) -> None:
     question, _, position = key.partition(".")
     # Position 0 is the registration's own answers, and the tickets' answers follow from 1.
     for answers_position, answers in enumerate((person.answers, *person.ticket_answers)):
-        if answers and answers.get(question) is True and str(answers_position) == (position or "0"):
+        is_at_position = str(answers_position) == (position or "0")
+        if is_at_position and answers and answers.get(question) is True:
             answers[question] = False
 
 

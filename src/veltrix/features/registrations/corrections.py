@@ -538,17 +538,18 @@ class CorrectionOperations:
         # A ticket with its own payload belongs to a guest, and is changed through the guest's link.
         if not indexes or registration.item(change.number).payload is not None:
             return [FieldFault(f"{pointer}/number", "no_id")]
+        position = indexes[0]
         faults: list[FieldFault] = []
         if change.attendee is not UNSET:
             if change.attendee is not None:
                 faults += check_attendee(
                     f"{pointer}/attendee", change.attendee, self._settings.current.private_domains
                 )
-            attendees[indexes[0]] = attendee_of(change.attendee)
+            attendees[position] = attendee_of(change.attendee)
         if change.answers:
-            merged = _merge_answers(form, answers[indexes[0]] or {}, change.answers)
+            merged = _merge_answers(form, answers[position] or {}, change.answers)
             faults += check_texts(f"{pointer}/answers", merged)
-            answers[indexes[0]] = merged or None
+            answers[position] = merged or None
         return faults
 
 
@@ -653,13 +654,13 @@ def _blocks_change(fault: FieldFault, form: Form, changed: Collection[str]) -> b
     An answer that was already missing or superfluous does not block unrelated changes.
     """
     key = fault.field.rpartition("/")[2]
-    return (
-        fault.code not in (*UNANSWERED, NOT_ASKED)
-        or key in changed
-        or any(
-            question.key == key and question.only_if and question.only_if.question in changed
-            for question in form.questions
-        )
+    is_missing_or_superfluous = fault.code in (*UNANSWERED, NOT_ASKED)
+    if not is_missing_or_superfluous or key in changed:
+        return True
+    # The change also causes the fault if the question depends on a changed answer.
+    return any(
+        question.key == key and question.only_if and question.only_if.question in changed
+        for question in form.questions
     )
 
 

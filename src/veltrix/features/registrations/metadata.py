@@ -26,7 +26,8 @@ def write_metadata(person: Person, changes: Mapping[str, str | None], author: Ac
         is_import_key = key in values and key in (AMOUNT_KEY, ORDER_KEY)
         # An unchanged value is skipped, unless the organizer repeats it and so becomes the key's author.
         # That does not apply to import keys, whose authorship would confirm a payment.
-        if value == values.get(key) and (value is None or is_import_key or not by_organizer):
+        takes_over_authorship = by_organizer and value is not None and not is_import_key
+        if value == values.get(key) and not takes_over_authorship:
             continue
         is_protected = authors[key] is Actor.ORGANIZER if key in authors else is_import_key
         if is_protected and not by_organizer:

@@ -67,6 +67,7 @@ class People:
             )
             ids, is_complete = found[event]
             query = replace(query, text="", tags=())
+            # `Label.ORDER` selects all orders, so the query then has no further condition.
             if not ids or _equivalent_labels(query) is Label.ORDER:
                 return PeopleFound(tuple(ids[query.offset :][: query.limit]), len(ids), is_complete)
             query = _among(query, frozenset(ids))

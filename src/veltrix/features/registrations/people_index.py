@@ -327,6 +327,7 @@ def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
     if query.answer is not None:
         question, typed_answer = query.answer
         answer = fold_name(typed_answer.strip())
+        # An empty answer finds those who gave none. Donors are left out then, because nobody asked them.
         entries = [
             entry
             for entry in entries

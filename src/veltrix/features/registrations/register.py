@@ -170,7 +170,7 @@ def _missing_attendee_faults(body: RegisterBody, spec: EventSpec) -> list[FieldF
     return [
         FieldFault(f"/seats/{index}/attendee", "no_attendee")
         for index, ticket in enumerate(body.tickets)
-        if index
+        if index > 0
         and ticket.attendee is None
         and not (ticket.answers_later or spec.is_donation(ticket.ticket_type))
     ]
@@ -481,8 +481,9 @@ class RegisterHandler:
             register.guests = guests
         await self._add_choices(cached_event, body, register)
         if body.invoice and self._build_invoice_request is not None:
+            is_rebooking = False
             register.invoice = await self._build_invoice_request(
-                cached_event, command_id, body, register, locale, dates, False
+                cached_event, command_id, body, register, locale, dates, is_rebooking
             )
         envelope = self._submitter.envelope(request, cached_event, register, canonical_body, command_id)
         await self._submitter.mail_limit.check_registration(envelope, _recipients(body), first_date)

@@ -200,8 +200,8 @@ class RescheduleOperations:
             rescheduling=rescheduling,
         )
         # Keep the check-in staff's links valid until the event's new end.
-        awaited_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else 0
-        await self._helper_links.extend_link_retention(event, spec.planned_end_ms() + awaited_ms)
+        wait_for_date_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else 0
+        await self._helper_links.extend_link_retention(event, spec.planned_end_ms() + wait_for_date_ms)
         if spec != event.spec and event.status is not EventStatus.DRAFT:
             await self._jobs.start(
                 request.organizer_key, self.job_kind, RescheduleParams(event.moves.rescheduled_ms),
@@ -313,7 +313,8 @@ class RescheduleOperations:
         if isinstance(body, RescheduleBody):
             messages = [record.value for record in await self._messages.of_event(event)]
             impact.times = list(moved_times(event, rescheduled_event, messages, language, now_ms))
-            earlier = rescheduled(
+            # Find out when the sale would open if the organizer chose `open_sale_earlier`.
+            with_earlier_sale = rescheduled(
                 old_spec,
                 remainder.starts_local,
                 remainder.ends_local,
@@ -321,7 +322,7 @@ class RescheduleOperations:
                 opens_earlier=True,
                 zone=spec.time_zone,
             )
-            if opens_ms := first_earlier_opening_ms(spec, earlier):
+            if opens_ms := first_earlier_opening_ms(spec, with_earlier_sale):
                 impact.earlier_sale_at = format_timestamp(max(opens_ms, now_ms))
         if has_new_start:
             impact.cancellation_deadlines = 0 if spec.held_days() else len(cancellation_hours(spec))
@@ -345,6 +346,7 @@ class RescheduleOperations:
 
         `moved_row_keys` names the rows of time slots that move.
         """
+        # Check-ins on days that took place do not count. The day None stands for any check-in.
         days = event.spec.remainder().days if event.spec.held_days() else (None,)
         # A full refund for everybody costs as much as refunding a cancelled event.
         cancelled_event = replace(event, status=EventStatus.CANCELLED)

@@ -282,8 +282,9 @@ def _next_cancel_command(spec: EventSpec, registration: Registration, *, at_once
     if not numbers:
         return None
     donations = registration.donations()
-    is_unpaid = all(item.price_minor for item in donations) and not donated_minor(registration)
-    if len(numbers) == len(registration.places()) and (not donations or (at_once and is_unpaid)):
+    are_donations_unpaid = all(item.price_minor for item in donations) and not donated_minor(registration)
+    loses_all_places = len(numbers) == len(registration.places())
+    if loses_all_places and (not donations or (at_once and are_donations_unpaid)):
         return Cancel(registration.id)
     first, *others = sorted(numbers)
     return Cancel(registration.id, first, together=tuple(others) if others and at_once else UNSET)
@@ -296,7 +297,7 @@ def _bookings(
     for index, ticket in registration.indexed(registration.tickets(with_ended=with_ended)):
         attendee = attendee_out(registration, index, people)
         tickets = [item for item in registration.with_addons(ticket.number) if item.active or with_ended]
-        slot_tickets = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
+        slot_tickets = [(item, slot) for item in tickets if (slot := find_slot(event.spec, item.slot))]
         checked_in_lists = {visits.list_key for visits in ticket.visits or ()}
         for slot_ticket, slot in slot_tickets:
             has_ended = not slot_ticket.active or registration.status not in ACTIVE

@@ -60,13 +60,16 @@ class DateFollower:
         series, sales = record.value, self._store.pass_sales
         await self._store.slugs.register(organizer, record.id)
         if view.event.spec.sells_passes:
-            is_stopped = change.stopped_version and await self._was_cut_short(series, view.event, change)
+            is_stopped_by_organizer = change.stopped_version and await self._was_cut_short(
+                series, view.event, change
+            )
             await sales.raise_to(
                 view.event,
                 open_version=change.open_version,
-                stopped_version=change.stopped_version if is_stopped else 0,
+                stopped_version=change.stopped_version if is_stopped_by_organizer else 0,
                 valid_until_ms=change.valid_until_ms,
             )
+            # A change of the sale itself needs a sync only if the sale has ended, because it may resume.
             if view.event.status is not EventStatus.ENDED:
                 return
         elif series.pass_event and (sale := await self._queries.event(series.pass_event)):

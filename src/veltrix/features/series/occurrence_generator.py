@@ -52,6 +52,8 @@ from veltrix.ports.registration import Ports
 
 _SLUG_ATTEMPTS: Final = 20
 _SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
+_UNKNOWN_FINGERPRINT: Final = "-"
+"""Stands in for an unreadable event's fingerprint, because an empty one marks an occurrence as pending."""
 
 
 class GenerationParams(msgspec.Struct):
@@ -383,8 +385,7 @@ class OccurrenceGenerator:
     ) -> Occurrence:
         """Create the occurrence's event, or attach an existing event to the series.
 
-        Return the occurrence with the event's id and fingerprint ("-" if the event cannot be read), or with
-        the code of a permanent error.
+        Return the occurrence with the event's id and fingerprint, or with the code of a permanent error.
         """
         try:
             event_id = occurrence.event or await self._create_event(context, series, occurrence, records)
@@ -392,7 +393,9 @@ class OccurrenceGenerator:
                 await self._adopt_event(context, context.params.series, occurrence)
             view = await self._queries.event(event_id)
             if view is None:
-                return Occurrence(occurrence.number, occurrence.at, event_id, "-", moved=occurrence.moved)
+                return Occurrence(
+                    occurrence.number, occurrence.at, event_id, _UNKNOWN_FINGERPRINT, moved=occurrence.moved
+                )
             # Slots that were cancelled at an adopted event are not in the template. The fingerprint ignores
             # those cancellations, so that they count as an edit of this occurrence.
             spec = with_open_slots(view.event.spec) if occurrence.event else view.event.spec
@@ -472,7 +475,7 @@ class OccurrenceGenerator:
         last_start = max((occurrence.starts for occurrence in series.dates), default="")
         is_over = (
             is_finite(series.calendar, series.zone)
-            and last_start < f"{series_local_now(series, now_ms) - _DAY:{LOCAL_TIME_FORMAT}}"
+            and last_start < f"{series_local_now(series, now_ms) - timedelta(days=1):{LOCAL_TIME_FORMAT}}"
         )
         if is_over:
             return 0
@@ -489,9 +492,6 @@ class OccurrenceGenerator:
             return regular_ms
         warn_ms = instant_ms(next_unwarned.starts, series.zone) - series.warn.days * limits.DAY_MS
         return min(regular_ms, warn_ms) if warn_ms > now_ms else now_ms + limits.SERIES_RECHECK_MS
-
-
-_DAY: Final = timedelta(days=1)
 
 
 def pending_occurrences(series: Series, now_ms: int) -> list[Occurrence]:

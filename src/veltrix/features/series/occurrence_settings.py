@@ -50,7 +50,10 @@ def shifted_body(body: Mapping[str, Any], offset: timedelta) -> dict[str, Any]:
 
 
 def with_open_slots(spec: EventSpec) -> EventSpec:
-    """Return the settings with all cancelled slots restored."""
+    """Return the settings with all cancelled slots restored.
+
+    Only the `surplus` slots stay closed. Those were not cancelled, but left over from a correction of times.
+    """
     items = (
         replace(item, slots=replace(item.slots, closed=item.slots.surplus)) if item.slots else item
         for item in spec.programme
@@ -59,7 +62,8 @@ def with_open_slots(spec: EventSpec) -> EventSpec:
 
 
 def _shifted_template(series: Series, planned_start: str) -> dict[str, Any]:
-    return shifted_body(series.template, time_between(series.model, planned_start))
+    template_start = series.model
+    return shifted_body(series.template, time_between(template_start, planned_start))
 
 
 def planned_body(series: Series, planned_start: str) -> dict[str, Any]:
@@ -107,12 +111,12 @@ def _planned_and_current(
         planned = replace(planned, programme=current.programme)  # releases up to 1.0.0 did not shift it
     # A start or end that was merely extended to cover the slots does not count as an edit.
     spanned = extended_to_last_slot(extended_to_first_slot(replace(planned, programme=current.programme)))
-    times = {
+    unedited_times = {
         name: getattr(current, name)
         for name in _API_NAMES
         if getattr(spanned, name) == getattr(current, name)
     }
-    return replace(planned, **times), current
+    return replace(planned, **unedited_times), current
 
 
 def _differences(first: EventSpec, second: EventSpec) -> list[str]:

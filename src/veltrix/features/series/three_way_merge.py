@@ -25,7 +25,7 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
     with its translations (an object with a "default" key) counts as a single value.
     """
     versions = before, after, own
-    if after in (before, own):
+    if after in (before, own):  # nothing changed, or `own` already has the new value
         return own
     if own == before:
         return after
@@ -63,8 +63,10 @@ def _outlasts_removal(before: Any, own: Any) -> bool:
 def _have_conflicting_starts(items: tuple[Any, ...]) -> bool:
     """Whether each side gave a programme item different slot start times, which must not be mixed."""
     rows = [item.get("slots") or {} for item in items]
+    # A row's start times are defined by its number of slots and, if they are irregular, by their offsets.
     starts = {(row.get("count"), *row.get("offsets", ())) for row in rows if isinstance(row, dict)}
-    return len(starts) == len(items) and any(row.get("offsets") for row in rows)
+    all_versions_differ = len(starts) == len(items)
+    return all_versions_differ and any(row.get("offsets") for row in rows)
 
 
 def _is_sequence(entries: list[Any]) -> bool:

@@ -122,6 +122,7 @@ class UpdateRecipients:
                         people += await self._previous_holders(booked)
                     for person, attendee_occurrence in people:
                         has_link = any(entry.join_url for entry in attendee_occurrence.calendar)
+                        # A new join link is no news for somebody who does not get the link.
                         is_irrelevant = only_link and view.event.spec.join_url and not has_link
                         if person.email and not is_irrelevant:
                             _, _, occurrences = recipients.setdefault(

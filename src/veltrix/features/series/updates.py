@@ -538,11 +538,11 @@ class SeriesUpdates:
         if view is None:
             return False
         # An earlier attempt may have cancelled the event without refunding.
-        cancelled = cancels and _cancelled_by_series(view)
-        if view.event.status not in _EDITABLE_STATUSES and not cancelled:
+        already_cancelled = cancels and _cancelled_by_series(view)
+        if view.event.status not in _EDITABLE_STATUSES and not already_cancelled:
             return False
         try:
-            if cancelled or await self._change(context, series, occurrence, view):
+            if already_cancelled or await self._change(context, series, occurrence, view):
                 progress.previous_starts = {occurrence.event: view.event.spec.starts_local} | (
                     progress.previous_starts or {}
                 )
@@ -551,7 +551,7 @@ class SeriesUpdates:
                     context, "POST", f"{path}/open", item_key=f"open-{occurrence.number}"
                 )
             if cancels:
-                await self._cancel(context, occurrence, cancelled=cancelled)
+                await self._cancel(context, occurrence, cancelled=already_cancelled)
         except Problem as problem:
             if problem.is_retryable:
                 raise
@@ -593,7 +593,7 @@ class SeriesUpdates:
                 await send("POST", f"{path}/reschedule", body)
             return bool(times)
         own = await self._body_of(series, occurrence.event)
-        updated = overwriting = _updated_fields(context, occurrence.at, own)
+        updated = without_own_edits = _updated_fields(context, occurrence.at, own)
         if own_fields := context.progress.own_fields.get(occurrence.event):
             updated = _updated_fields(context, occurrence.at, own, own_fields)
         if view.event.spec.postponed_ms:
@@ -605,7 +605,8 @@ class SeriesUpdates:
                 offer = view.event.spec.full_refund
                 patch["full_refund_until"] = None if offer is None else format_timestamp(offer.until_ms)
             await send("PATCH", path, patch | (params.announcement or {}))
-        return any(updated[name] == overwriting[name] for name in NOTIFIED_FIELDS.intersection(updated))
+        # Attendees are notified only of a change that no manual edit of this occurrence has overridden.
+        return any(updated[name] == without_own_edits[name] for name in NOTIFIED_FIELDS.intersection(updated))
 
     async def _cancel(self, context: UpdateContext, occurrence: Occurrence, *, cancelled: bool) -> None:
         """Cancel an occurrence unless it is already `cancelled`, and refund it if requested. Raises
@@ -663,9 +664,11 @@ def _updated_fields(
     """Return the values that the update gives to the request body `own`; None removes a field."""
     params, source = context.params, context.progress.source_fields
     base = params.merge_base or source
+    # Shift the source's values to this occurrence. Use the actual distance if both have the same length and
+    # the update changes no times, and otherwise the distance between their planned starts.
     offset = time_between(base["starts_at"], own["starts_at"])
-    has_moved_as_a_whole = offset == time_between(base["ends_at"], own["ends_at"])
-    if not (has_moved_as_a_whole and TIME_FIELDS.isdisjoint(params.fields)):
+    has_same_length = offset == time_between(base["ends_at"], own["ends_at"])
+    if not (has_same_length and TIME_FIELDS.isdisjoint(params.fields)):
         offset = time_between(context.progress.source_at, planned_start)
     after = shifted_body(source, offset)
     before = shifted_body(base, offset) if params.merge_base else own

@@ -115,10 +115,12 @@ def _is_notification_due(task: Task, last: LastNotification | None, now_ms: int)
     """Return whether a task is due for a notification. New cases are batched while earlier ones are open."""
     if last is None or (task.is_near_deadline(now_ms) and last.recalled_ms != task.deadline_ms):
         return True
-    if last.cases.issuperset(task.cases):
+    has_new_cases = not last.cases.issuperset(task.cases)
+    if not has_new_cases:
         can_wait = last.is_repeat or task.deadline_ms > now_ms  # a deadline has its own reminder
         return now_ms - last.at_ms >= (_LATER_REMINDER_MS if can_wait else _FIRST_REMINDER_MS)
-    return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + _NEW_CASES_DELAY_MS
+    are_earlier_cases_closed = last.cases.isdisjoint(task.cases)
+    return are_earlier_cases_closed or now_ms >= last.at_ms + _NEW_CASES_DELAY_MS
 
 
 def _next_morning_ms(after_ms: int, zone: str) -> float:

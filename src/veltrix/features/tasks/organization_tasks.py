@@ -309,6 +309,7 @@ def _has_vat(event: Event) -> bool:
 def _payable_prices(event: Event) -> Iterator[tuple[int, str]]:
     """Yield the prices that may be paid on their own. Add-ons count only if there is a free ticket."""
     tickets = [ticket_type for ticket_type in event.spec.ticket_types if ticket_type.addon_to is None]
-    for ticket_type in tickets if all(ticket.price_minor for ticket in tickets) else event.spec.ticket_types:
+    has_free_ticket = not all(ticket.price_minor for ticket in tickets)
+    for ticket_type in event.spec.ticket_types if has_free_ticket else tickets:
         if ticket_type.price_minor:
             yield ticket_type.minimum_minor or ticket_type.price_minor, ticket_type.currency

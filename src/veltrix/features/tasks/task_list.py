@@ -93,7 +93,8 @@ def _deduplicate_refunds(tasks: list[Task]) -> Iterator[Task]:
     for task in tasks:
         if task.kind is TaskKind.REFUNDS:
             cases = tuple(case for case in task.cases if case not in failed_ids)
-            yield msgspec.structs.replace(task, cases=cases, count=task.count - len(task.cases) + len(cases))
+            removed_count = len(task.cases) - len(cases)
+            yield msgspec.structs.replace(task, cases=cases, count=task.count - removed_count)
         else:
             yield task
 
@@ -254,7 +255,8 @@ class TaskList:
         stored = await self._load(organizer)
         with_tasks = [event for event, snapshot in stored.items() if snapshot.counted or snapshot.polled]
         views, has_all_events = await self._watched.find(organizer, with_tasks)
-        await self._save(organizer, dict.fromkeys(stored.keys() - {view.event.id for view in views}))
+        unwatched = stored.keys() - {view.event.id for view in views}
+        await self._save(organizer, dict.fromkeys(unwatched))  # the value None deletes a snapshot
         return views, stored, has_all_events
 
     async def _load(self, organizer: str) -> dict[str, Snapshot]:

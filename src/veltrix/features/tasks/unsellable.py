@@ -46,10 +46,13 @@ def unsellable_slot_places(spec: EventSpec) -> int:
 
 def oversized_ticket_types(spec: EventSpec) -> int:
     """Count the group tickets that admit more people than any of their slots takes."""
+
+    def is_oversized(ticket_type: TicketType) -> bool:
+        largest_slot = max((slot.capacity for slot in event_slots(spec, ticket_type.key)), default=0)
+        return 0 < largest_slot < ticket_type.admits
+
     return sum(
-        0
-        < max((slot.capacity for slot in event_slots(spec, ticket_type.key)), default=0)
-        < ticket_type.admits
+        is_oversized(ticket_type)
         for ticket_type in spec.ticket_types
         if ticket_type.admits > 1 and ticket_type.after is None and not ticket_type.withdrawn
     )
@@ -103,7 +106,8 @@ def is_locked_by_expired_codes(spec: EventSpec, now_ms: int) -> bool:
         if ticket_type.is_for_people and not ticket_type.withdrawn and not is_over(ticket_type.window)
     }
     locked = locked_ticket_types(spec)
-    if "" not in locked and not remaining <= locked:
+    is_whole_event_locked = "" in locked
+    if not (is_whole_event_locked or remaining <= locked):
         return False
     codes = (*spec.access_codes, *(batch.effect for batch in spec.code_batches))
     periods = [code.valid for code in codes if any(code.unlocks([key]) for key in remaining)]

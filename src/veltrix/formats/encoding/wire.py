@@ -340,6 +340,7 @@ def describe_invalid_value(envelope: Envelope) -> str:
             if text and len(text) > max_chars:
                 return f"{name} has {len(text)} characters; at most {max_chars} are accepted"
     if isinstance(body, Register):
+        # Fast path: in most commands, all of these optional parts are unset.
         has_no_extras = (
             body.addons is body.guests is body.invoice is body.booking is body.visit is msgspec.UNSET
         )
@@ -534,7 +535,10 @@ def encode_stored_spec(event: Event) -> bytes:
     }
     if event.spec.draw is not None:
         state |= {"draw_progress": event.draw, "draw_pending": event.has_pending_draw}
-    return encoded[:-1] + b"," + _encoder.encode(state)[1:] if state else encoded
+    if not state:
+        return encoded
+    # Merge the two JSON objects: drop the first one's closing brace and the second one's opening brace.
+    return encoded[:-1] + b"," + _encoder.encode(state)[1:]
 
 
 def decode_stored_spec(value: bytes) -> dict[str, Any]:

@@ -46,17 +46,10 @@ _WITH_MONTH_NAME: Final = re.compile(
 _WEEKDAY: Final = re.compile(r"[^\W\d]+\.?,? +(?:(?:den|der|le|the) +)?(?=\d)")
 _CLOCK: Final = re.compile(r"(\d\d?)(?:[:.h時]?([0-5]\d)(?::00)?)?(?:h|uhr|uur|[時分])?(?:([ap])\.?m\.?)?")
 _MONTHS: Final = (
-    *(
-        "jan gen ene",
-        "feb fev",
-        "mar mrz mae",
-        "apr avr abr",
-        "may mai mag maj",
-        "jun juin giu",
-        "jul juil lug",
-    ),
-    *("aug aou ago", "sep set", "oct okt ott out", "nov", "dec dez dic"),
-)
+    "jan gen ene", "feb fev", "mar mrz mae", "apr avr abr", "may mai mag maj", "jun juin giu",
+    "jul juil lug", "aug aou ago", "sep set", "oct okt ott out", "nov", "dec dez dic",
+)  # fmt: skip
+"""For each month, the first letters of its name in several languages."""
 _MONTH_OF: Final = {name: number for number, names in enumerate(_MONTHS, 1) for name in names.split()}
 
 
@@ -193,6 +186,7 @@ def _parse_cell(text: str) -> date | _DateParts | None:
     if match := _NUMERIC_DATE.fullmatch(_WEEKDAY.sub("", text, count=1)):
         return _parse_numeric_date(match)
     if match := _WITH_MONTH_NAME.search(text):
+        # Groups 1 and 2 match "24 Dec", groups 3 and 4 match "Dec 24", and group 5 is the year.
         name = fold_name(match[2] or match[3])
         month = _MONTH_OF.get(name[:4]) or _MONTH_OF.get(name[:3]) or _local_months().get(name)
         if month is not None:
@@ -215,7 +209,7 @@ def _local_months() -> dict[str, int]:
 
 def _parse_digits(digits: str) -> date | _DateParts | None:
     """A spreadsheet's serial day number, or a date without separators."""
-    if len(digits) == 8:
+    if len(digits) == 8:  # YYYYMMDD, or else DDMMYYYY
         return _plausible_date(int(digits[:4]), int(digits[4:6]), int(digits[6:])) or _plausible_date(
             int(digits[4:]), int(digits[2:4]), int(digits[:2])
         )
@@ -225,14 +219,15 @@ def _parse_digits(digits: str) -> date | _DateParts | None:
 
 def _parse_numeric_date(match: re.Match[str]) -> date | _DateParts | None:
     first, separator, second, third = match.groups()
-    if len(first) > 2 or int(first) > 31:
+    starts_with_year = len(first) > 2 or int(first) > 31
+    if starts_with_year:
         year, has_short_year = _parse_year(first)
         return (
             _DateParts(year, has_short_year, int(third), int(second), DayMonth.DAY_FIRST)
             if len(third) <= 2
             else None
         )
-    if len(third) == 3 or len(third) == 1:
+    if len(third) not in (2, 4):  # it cannot be a year
         return None
     year, has_short_year = _parse_year(third)
     order = DayMonth.DAY_FIRST if separator == "." else None

@@ -78,7 +78,9 @@ def _main_move(reader_moves: Sequence[ScheduleMove], change: Change, spec: Event
     for move in reader_moves:
         slot = find_slot(spec, move.new.key)
         is_side_activity = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
-        if not is_side_activity and change.day in (None, slot.row.day if slot else move.new.key):
+        moved_day = slot.row.day if slot else move.new.key
+        # A change without a day concerns the whole event.
+        if not is_side_activity and change.day in (None, moved_day):
             return move
     return None
 

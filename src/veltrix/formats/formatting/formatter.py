@@ -69,7 +69,7 @@ class Formatter:
     ) -> str:
         """Format a day as `20 May`, `Thursday 20 May` or `Thu 20 May`, adding the year where needed."""
         if isinstance(at, UnknownTime):
-            return self._old(self.day(at.abandoned_ms, zone, weekday=weekday, short=short))
+            return self._as_abandoned(self.day(at.abandoned_ms, zone, weekday=weekday, short=short))
         day = at if isinstance(at, date) else _local(at, zone).date()
         return self._day(day, weekday=weekday, short=short, year=self._needs_year(day, zone))
 
@@ -102,7 +102,7 @@ class Formatter:
         """When something takes place: `Thursday 20 May, 09:00`, `Thursday 20 May, 09:00 to 17:00`, or
         `Thursday 20 May, 09:00 to Friday 21 May, 17:00`."""
         if isinstance(starts, UnknownTime) or isinstance(ends, UnknownTime):
-            return self._old(self.when(_planned(starts), zone, ends and _planned(ends), short=short))
+            return self._as_abandoned(self.when(_planned(starts), zone, ends and _planned(ends), short=short))
         first = _local(starts, zone)
         first_day = self.day(first.date(), zone, weekday=True, short=short)
         if ends is None:
@@ -121,7 +121,7 @@ class Formatter:
         An overnight event belongs to the day on which it starts.
         """
         if isinstance(starts, UnknownTime) or isinstance(ends, UnknownTime):
-            return self._old(self.days(_planned(starts), _planned(ends), zone, weekday=weekday))
+            return self._as_abandoned(self.days(_planned(starts), _planned(ends), zone, weekday=weekday))
         start = _local(starts, zone)
         first = start.date()
         last = _last_day(start, _local(ends, zone))
@@ -192,7 +192,7 @@ class Formatter:
         words: Mapping[str, Any] = texts(self.language, "formats")["spoken"]
         return words
 
-    def _old(self, time: str) -> str:
+    def _as_abandoned(self, time: str) -> str:
         return formats.abandoned_text(time, self.language)
 
     def _phrase(self, name: str, **values: object) -> str:

@@ -93,9 +93,11 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
             date_count = _is_date(sibling) + _is_date(marker)
             is_next_line = markers[-2] is sibling
             may_be_same_list = sibling_section == section and not (_is_name(sibling) and _is_name(marker))
-            if (date_count == 1 and is_next_line) or (
-                not date_count and (may_be_same_list or sibling.certain)
-            ):
+            if date_count:
+                is_confirmed = date_count == 1 and is_next_line
+            else:
+                is_confirmed = may_be_same_list or sibling.certain
+            if is_confirmed:
                 marker.certain = sibling.certain = True
                 sibling.continued = sibling_section == section
         last_by_indent[indent], previous = (marker, section), marker
@@ -135,6 +137,7 @@ def _parse_marker(line: str, last_markers: dict[str, dict[int, tuple[Marker, int
         )
     if number.isdigit():
         marker = Marker("1", int(number), f"{int(number)}.", text, pasted, certain="\t" in item["gap"])
+        # Without a tab, a number is certain if it is 1 or has a wide gap, unless it is "(1)" or a date.
         marker.certain |= (marker.number == 1 or pasted) and not item["bracket"] and not _is_date(marker)
         return marker
     letter_style, roman_style = ("a", "i") if number.islower() else ("A", "I")

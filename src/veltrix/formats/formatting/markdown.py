@@ -107,6 +107,11 @@ def _to_text(block: Block) -> str:
 def _items_to_text(items: ItemList) -> Iterator[str]:
     first = items.items[0].marker
     for number, item in enumerate(items.items, first.number or 0):
-        label = "-" if first.number is None else f"{number}." if first.style == "1" else item.marker.label
+        if first.number is None:
+            label = "-"
+        elif first.style == "1":
+            label = f"{number}."
+        else:  # letters and Roman numerals stay as typed
+            label = item.marker.label
         text = "\n".join(map(_to_text, item.blocks))
         yield f"{label} " + text.replace("\n", "\n" + " " * (len(label) + 1))

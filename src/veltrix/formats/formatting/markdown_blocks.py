@@ -150,6 +150,7 @@ class _Parser:
         styles = [peer.style for peer in peers]
         if marker.style in styles:
             return outer + styles.index(marker.style)
+        # A new style starts a sublist. Plain bullets and numbers do so only inside a list that continues.
         if marker.style not in (BULLET, "1") or any(peer.continued for peer in peers):
             return outer + len(peers)
         return outer
@@ -164,7 +165,8 @@ class _Parser:
             return Text("h3", [unclosed.rstrip() if unclosed.endswith(" ") else heading[1]]), start + 1
         if _FENCE.fullmatch(line):
             fence = line[: len(line) - len(line.lstrip(line[0]))]
-            if self._last_position.get(fence, 0) > start:
+            is_closed_later = self._last_position.get(fence, 0) > start
+            if is_closed_later:
                 end = self._stripped.index(fence, start + 1)
                 indent = indentation(self._lines[start])
                 code = [
@@ -190,9 +192,7 @@ class _Parser:
         end = start + 2
         while end < len(self._lines) and "|" in self._stripped[end]:
             end += 1
-        alignments = [
-            "left" if column[-1] != ":" else "center" if column[0] == ":" else "right" for column in columns
-        ]
+        alignments = [_alignment(column) for column in columns]
         return Table(alignments, [header, *map(_cells, self._stripped[start + 2 : end])]), end
 
 
@@ -200,9 +200,15 @@ def _continues(items: ItemList, marker: Marker) -> bool:
     """Whether an item with this marker belongs to the list, as a further bullet or as the next number."""
     first = items.items[0].marker
     if first.number is None or marker.number is None:
-        return first.number is marker.number
+        return first.number is None and marker.number is None
     all_ones = marker.number == items.items[-1].marker.number == 1  # Markdown allows "1." throughout
     return marker.style == first.style and (all_ones or marker.number == first.number + len(items.items))
+
+
+def _alignment(column: str) -> str:
+    if not column.endswith(":"):
+        return "left"
+    return "center" if column.startswith(":") else "right"
 
 
 def _cells(row: str) -> list[str]:

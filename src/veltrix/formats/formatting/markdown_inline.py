@@ -140,7 +140,7 @@ def _with_scheme(url: str) -> str:
 
 def _escape_text(line: str) -> str:
     """Backslash-escape the punctuation in a line that is not meant as markup."""
-    italic = bold = False
+    italic = bold = False  # whether earlier stars in the line have opened such emphasis
 
     def replacement(token: re.Match[str]) -> str:
         nonlocal italic, bold
@@ -149,17 +149,19 @@ def _escape_text(line: str) -> str:
             return text
         if token["stars"]:
             before, after = line[token.start() - 1 : token.start()], line[token.end() : token.end() + 1]
-            if text == "**":
+            if text == "**":  # always markup, even within a word
                 closes = bold
                 bold = not closes and bool(after.strip())
                 if closes:
                     return _PLACEHOLDER_LETTER + text
                 return text + _PLACEHOLDER_LETTER if bold else text
+            # Other stars are markup only at the start or end of a word. "***" is both italic and bold.
             opens = bool(after.strip()) and not before.isalnum()
             closes = (italic or (bold and len(text) > 1)) and bool(before.strip()) and not after.isalnum()
             if opens or closes:
                 italic = not closes
-                bold = italic if len(text) > 1 else bold
+                if len(text) > 1:
+                    bold = not closes
                 return text
         return _PUNCTUATION.sub(r"\\\g<0>", text)
 

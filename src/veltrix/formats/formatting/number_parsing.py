@@ -253,7 +253,9 @@ def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
         value = max(number.readings.values(), key=abs)
     else:
         value = number.readings[point]
-        if value != max(number.readings.values(), key=abs) and digits != _THREE_DECIMALS:
+        # If the page's language reads `1.250` as a fraction, the user may still have meant thousands.
+        is_read_as_fraction = value != max(number.readings.values(), key=abs)
+        if is_read_as_fraction and digits != _THREE_DECIMALS:
             return _ambiguous_amount(number, currency, digits, language)
     minor = value.scaleb(digits)
     if minor != minor.to_integral_value():

@@ -57,7 +57,9 @@ def normalize_postcode(typed: str, country: str) -> str:
     if plain.upper() != compact and re.fullmatch(pattern, plain.upper()):
         return plain.upper()
     prefix = _TYPED_PREFIX.match(compact)
-    for code in (compact, compact[prefix.end() :] if prefix else f"{country}{compact}"):
+    # Some countries' patterns include the country code, so also try to remove or add such a prefix.
+    alternative = compact[prefix.end() :] if prefix else f"{country}{compact}"
+    for code in (compact, alternative):
         for example in rules.get("zipex", "").split(","):
             candidate = _spaced_like(code, example)
             if re.fullmatch(pattern, candidate):
@@ -125,6 +127,7 @@ def _region(address: PostalAddress, code: str) -> str:
         return "" if fold_name(region) == fold_name(address.city) else region
     # The country data lists the regions' abbreviations, names and postcode patterns, separated by "~".
     keys, names, patterns = (rules.get(f"sub_{name}", "").split("~") for name in ("keys", "names", "zips"))
+    # Both a region's abbreviation and its full name lead to the abbreviation.
     by_name = {fold_name(name): key for key, name in zip(keys * 2, keys + names, strict=False)}
     by_code = [
         key for key, pattern in zip(keys, patterns, strict=False) if pattern and re.match(pattern, code)

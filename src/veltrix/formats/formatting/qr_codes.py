@@ -189,7 +189,7 @@ def _encode_with_segno(text: str, version: int | None = None) -> segno.QRCode:
 
 
 def _row_octets(modules: int) -> int:
-    return -(-modules // 8)
+    return (modules + 7) // 8
 
 
 def _digits_of(matrix: Sequence[Sequence[int]]) -> bytes:
@@ -232,28 +232,31 @@ def _encode(text: str) -> tuple[_Mode, int, int, int]:
     values = data.translate(_ALPHABET_VALUES)
     bits = 0
     base = len(ALPHABET)
+    # A pair of characters takes 11 bits, and a remaining single character takes 6.
     for first, second in zip(values[::2], values[1::2], strict=False):
         bits = bits << 11 | first * base + second
     pairs, odd = divmod(len(data), 2)
-    return _ALPHANUMERIC_MODE, len(data), bits << 6 | values[-1] if odd else bits, 11 * pairs + 6 * odd
+    if odd:
+        bits = bits << 6 | values[-1]
+    return _ALPHANUMERIC_MODE, len(data), bits, 11 * pairs + 6 * odd
 
 
 def _message(text: str) -> tuple[int, bytes] | None:
     """Return the smallest version that fits and the data codewords, or None above version 10."""
     mode, count, bits, length = _encode(text)
     for version, blocks in _BLOCKS.items():
-        count_bits = mode.count_bits[version > 9]
+        count_bits = mode.count_bits[1 if version > 9 else 0]
         total = _MODE_BITS + count_bits + length
         if total <= 8 * sum(blocks.data):
-            data = _padded((mode.indicator << count_bits | count) << length | bits, total, sum(blocks.data))
-            return version, data
+            header = (mode.indicator << count_bits) | count
+            return version, _padded((header << length) | bits, total, sum(blocks.data))
     return None
 
 
 def _padded(bits: int, length: int, capacity: int) -> bytes:
     """The bits as `capacity` data codewords. Like segno, it adds at least one zero after the terminator."""
     size = (length + _TERMINATOR_BITS) // 8 + 1
-    return ((bits << 8 * size - length).to_bytes(size) + _PADDING * (capacity // 2))[:capacity]
+    return ((bits << (8 * size - length)).to_bytes(size) + _PADDING * (capacity // 2))[:capacity]
 
 
 def _codewords(data: bytes, blocks: Blocks) -> bytes:
@@ -279,9 +282,10 @@ def _error_correction(block: bytes, size: int) -> bytes:
     multiples = _generator_multiples(size)
     remainder = 0
     shift = 8 * size - 8
+    # Polynomial long division. Each byte of `remainder` is a coefficient, and XOR subtracts in GF(256).
     for word in block:
-        first = remainder >> shift
-        remainder = (remainder ^ first << shift) << 8 ^ multiples[first ^ word]
+        leading = remainder >> shift
+        remainder = ((remainder ^ (leading << shift)) << 8) ^ multiples[leading ^ word]
     return remainder.to_bytes(size)
 
 
@@ -310,7 +314,7 @@ def _powers() -> Iterator[int]:
     power = 1
     for _ in range(2 * 255):
         yield power
-        power = power << 1 ^ (_GF_POLYNOMIAL if power & 0x80 else 0)
+        power = (power << 1) ^ (_GF_POLYNOMIAL if power & 0x80 else 0)
 
 
 _POWERS: Final = tuple(_powers())
@@ -331,7 +335,8 @@ class _Layout(NamedTuple):
     """Pairs of slices that map the data bits to their positions in `digits`."""
 
     def draw(self, codewords: bytes) -> QrCode:
-        bits = int.from_bytes(codewords) << self.length - 8 * len(codewords) ^ self.mask
+        spare_bits = self.length - 8 * len(codewords)
+        bits = (int.from_bytes(codewords) << spare_bits) ^ self.mask
         data = bytearray(f"{bits:0{self.length}b}", "ascii")
         digits = bytearray(self.digits)
         for source, target in self.runs:

@@ -71,6 +71,8 @@ _POP_ISOLATE: Final = "\u2069"
 _BIDI_CLOSER_BY_OPENER: Final = dict.fromkeys("\u202a\u202b\u202d\u202e", _POP_DIRECTION) | dict.fromkeys(
     "\u2066\u2067\u2068", _POP_ISOLATE
 )
+# The characters that open or close a text direction, and the line ends, which close all directions.
+_BIDI_CONTROLS: Final = re.compile("[\u202a-\u202e\u2066-\u2069\n\x0b\x0c\r\x85\u2028\u2029]")
 _OVERRIDES: Final = "\u202d\u202e"
 _HYPHENS: Final = dict.fromkeys(map(ord, "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"), "-")
 # Replacements from typographic to ASCII spellings; `_TO_TYPOGRAPHIC_SPELLING` has the reverse.
@@ -286,6 +288,3 @@ def _balanced_bidi_positions(text: str) -> frozenset[int]:
             open_controls.clear()
             open_isolates = 0
     return frozenset(positions)
-
-
-_BIDI_CONTROLS: Final = re.compile("[\u202a-\u202e\u2066-\u2069\n\x0b\x0c\r\x85\u2028\u2029]")

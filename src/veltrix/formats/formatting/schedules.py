@@ -70,7 +70,8 @@ def describe_days(
     title = str((words["weekly"][dates[0].weekday()] if is_weekly else words["dates"]).format(count=count))
     tiles = [_tile(day, zone, fmt) for day in days]
     coming = [day for day in scheduled if fmt.now_ms < day.planned_end_ms(zone)]
-    if is_cancelled or not 0 < len(coming) < count:
+    is_under_way = 0 < len(coming) < count
+    if is_cancelled or not is_under_way:
         brief = words["from"].format(days=title, day=fmt.day(dates[0], zone))
         return Schedule(
             title, brief, f"{brief}, {_hours(scheduled[0], zone, fmt)}", hours, count, tiles, notes

@@ -140,9 +140,9 @@ def _candidates(text: str, country: str) -> list[str]:
         return []
     previous_word = words[start_index - 1][0] if start_index else ""
     number = _compact(plain[words[start_index].start() :])
-    is_label = _compact(plain_text(text)) != previous_word.upper() + number and _is_label(
-        previous_word, number, country
-    )
+    # If the whole text is one word and the number, that word is not taken for a label.
+    has_other_text = _compact(plain_text(text)) != previous_word.upper() + number
+    is_label = has_other_text and _is_label(previous_word, number, country)
     if previous_word.upper() in {*_COUNTRY_PREFIXES, "EU", "CHE", "ATU"} and not is_label:
         start_index -= 1
     return [plain[word.start() :] for word in reversed(words[max(0, start_index - 2) : start_index + 1])]
@@ -152,7 +152,7 @@ def _is_label(word: str, number: str, country: str) -> bool:
     """Return whether the `word` before a number ends a label ("Tax ID") rather than being a country
     prefix.
     """
-    if word == "NO":
+    if word == "NO":  # either "number" or Norway's prefix
         is_local = country != "NO" and _format_if_valid(_prefix_of(country) + number, number)
         return bool(is_local or not _format_if_valid(word + number, number))
     return not word.isupper() or word in _LABEL_LIKE_COUNTRY_CODES or number[:2] in _VALIDATED_COUNTRIES

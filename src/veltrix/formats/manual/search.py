@@ -54,7 +54,8 @@ def search(words: Sequence[str]) -> list[Hit]:
     matching terms; a term in the title counts twice. In a tie, API pages and empty sections come last, and
     then the density of matches decides.
     """
-    terms = [term for term in _terms(_stems(" ".join(words))) if term[0] not in _stems(_STOP_WORDS)]
+    stop_word_stems = _stems(_STOP_WORDS)
+    terms = [term for term in _terms(_stems(" ".join(words))) if term[0] not in stop_word_stems]
 
     def terms_in(stems: str) -> int:
         return sum(bool(_count(term, stems)) for term in terms)
@@ -113,7 +114,10 @@ def _index() -> list[_Entry]:
 
 
 def _excerpt(text: str, term: _Term) -> str:
-    match = re.search("|".join(r"\b" + r"\w*\W+".join(phrase.split()) for phrase in term), text.lower())
+    """Return a short passage around the term's first match, or else the start of the text."""
+    # A phrase consists of stems, so each of its words may have any ending.
+    phrase_patterns = (r"\b" + r"\w*\W+".join(phrase.split()) for phrase in term)
+    match = re.search("|".join(phrase_patterns), text.lower())
     start = text.rfind(" ", 0, max(0, match.start() - _EXCERPT_LEAD_CHARS)) + 1 if match else 0
     excerpt = shorten(text[start : start + 2 * _EXCERPT_CHARS], _EXCERPT_CHARS, placeholder=" …")
     return f"… {excerpt}" if start else excerpt

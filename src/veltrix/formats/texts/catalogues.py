@@ -38,6 +38,7 @@ def entries(catalogue: str, part: str) -> Iterator[Entry]:
     has_fuzzy = "fuzzy" in catalogue
     for match in re.finditer(rf'\nmsgctxt(?=[\s"]+{part}/)({_STRINGS}){_AFTER_CONTEXT}', catalogue):
         start, (key, singular, plural, forms) = match.start(), match.groups()
+        # An entry's flags are between the previous entry's translation and its own key.
         if has_fuzzy and _FUZZY.search(catalogue, catalogue.rfind("\nmsgstr", 0, start), start):
             continue
         if plural is None:
@@ -58,9 +59,11 @@ def is_usable(entry: Entry) -> bool:
     form may add or omit `{count}`."""
     optional = {"{count}"} if len(entry.source) > 1 else set()
     expected = optional.union(_SPECIAL.findall(entry.source[-1]))
-    return all(
+    are_forms_valid = all(
         form.strip(" \n") and optional.union(_SPECIAL.findall(form)) == expected for form in entry.forms
-    ) and ("\n" in entry.source[0] or "\n" not in "".join(entry.forms))
+    )
+    adds_line_break = "\n" not in entry.source[0] and "\n" in "".join(entry.forms)
+    return are_forms_valid and not adds_line_break
 
 
 def _unquoted(strings: str) -> str:

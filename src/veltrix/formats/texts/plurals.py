@@ -57,7 +57,10 @@ def form_indexes(language: str, formula: str, form_count: int) -> Mapping[str, i
         indexes = {babel_locale(language).plural_form(number): index_of(number) for number in _SAMPLE_NUMBERS}
     except (ValueError, ZeroDivisionError):
         return {}
-    return {"other": form_count - 1} | indexes if set(indexes.values()) <= set(range(form_count)) else {}
+    if not all(index in range(form_count) for index in indexes.values()):
+        return {}
+    # In some languages no whole number has the category "other". The last form then stands in for it.
+    return {"other": form_count - 1} | indexes
 
 
 @cache

@@ -47,6 +47,13 @@ from veltrix.ports.spans import SpanKind
 
 _log = get_logger("registration")
 
+ReplyFuture = asyncio.Future[Reply | None]
+"""The reply, or None when waiting ends without one."""
+DeadlineGroup = dict[ReplyFuture, tuple[int, int] | None]
+"""Requests with the same deadline, and the partition and offset of their commands once these are known."""
+
+TICK_S: Final = 0.05
+"""The deadlines of waiting requests are rounded up to a multiple of this time."""
 SWEEP_INTERVAL_S: Final = 0.5
 _CONCURRENT_READ_BACKS_MAX: Final = 64
 """How many requests whose reply was lost may read their decision from the ledger at once."""
@@ -509,15 +516,6 @@ async def _offset_of_reply(problem: Problem, reply_future: ReplyFuture | None) -
     return reply.decision.offset
 
 
-TICK_S: Final = 0.05
-
-ReplyFuture = asyncio.Future[Reply | None]
-"""The reply, or None when waiting ends without one."""
-
-DeadlineGroup = dict[ReplyFuture, tuple[int, int] | None]
-"""Requests with the same deadline, and the partition and offset of their commands once these are known."""
-
-
 def wake_waiter(reply_future: ReplyFuture, reply: Reply | None = None) -> None:
     if not reply_future.done():
         reply_future.set_result(reply)
@@ -549,7 +547,10 @@ class Deadlines:
         """Wake the requests whose replies were lost: their commands precede their partition's next offset."""
         for group in self._groups_by_tick.values():
             for reply_future, position in group.items():
-                if position is not None and position[1] < next_offsets[position[0]]:
+                if position is None:
+                    continue
+                partition, offset = position
+                if offset < next_offsets[partition]:
                     wake_waiter(reply_future)
 
     def _expire(self, tick: int) -> None:

@@ -227,7 +227,8 @@ class Intake:
 
     def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[bool]:
         """Wait until a request may be parsed. Return False if a new visitor must come back later."""
-        return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
+        group_key = event if stage is Stage.ORDER else route + event
+        return self._queues[stage].wait(group_key)
 
     def schedule_return(self) -> int:
         """Return in how many seconds a deferred visitor should come back, after those deferred earlier."""

@@ -225,9 +225,9 @@ class PartitionProgress:
             self.rate_per_s = 0.0  # no estimate while requests are still being parsed
         elif span_s >= _RATE_SPAN_MIN_S:
             # The rate is still rising, so its average is too low. Go halfway to the best rate so far.
-            intervals = zip(
-                samples, islice(samples, min(_PEAK_SAMPLES, len(samples) - 1), None), strict=False
-            )
+            # Each interval pairs a sample with the one that was taken `distance` samples later.
+            distance = min(_PEAK_SAMPLES, len(samples) - 1)
+            intervals = zip(samples, islice(samples, distance, None), strict=False)
             peak_rate = max((end.offset - start.offset) / (end.at_s - start.at_s) for start, end in intervals)
             self.rate_per_s = (peak_rate + decided / span_s) / 2
 

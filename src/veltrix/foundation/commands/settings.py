@@ -84,9 +84,9 @@ class Settings:
     the service runs."""
     ready_checks: Mapping[str, Callable[[], bool]] = field(default_factory=dict)
     """Further readiness checks of this process, by name."""
-    log_problem: Callable[[], str] = str
+    log_problem: Callable[[], str] = str  # by default, returns ""
     """Why the log cannot be used, according to its latest check; empty if it can."""
-    diagnose: Callable[[], Iterable[Diagnosis]] = tuple
+    diagnose: Callable[[], Iterable[Diagnosis]] = tuple  # by default, returns ()
     """Reports further problems of this process and its engines."""
     hot_events: Callable[[], Awaitable[Mapping[str, object]]] | None = None
     """The content of `/hot-events`; without it, that path returns 404."""

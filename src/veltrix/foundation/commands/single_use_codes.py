@@ -24,7 +24,7 @@ NUMBERS_MAX: Final = 1 << _NUMBER_BITS
 def derive_code(hashes: KeyedHashes, batch: str, number: int) -> str:
     """The code with this number in the batch."""
     tag = _tag(hashes, batch, number)
-    value = tag << _NUMBER_BITS | (number ^ _mask(hashes, tag))
+    value = (tag << _NUMBER_BITS) | (number ^ _mask(hashes, tag))
     # Base 32: each character encodes 5 bits, the most significant first.
     text = "".join(_ALPHABET[(value >> shift) & 0b11111] for shift in range(5 * (_CHARS - 1), -1, -5))
     return "-".join(text[start : start + 4] for start in range(0, _CHARS, 4))
@@ -37,7 +37,7 @@ def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) ->
         return None
     value = 0
     for char in normalized:
-        value = value << 5 | _ALPHABET.index(char)
+        value = (value << 5) | _ALPHABET.index(char)
     tag = value >> _NUMBER_BITS
     number = (value & (NUMBERS_MAX - 1)) ^ _mask(hashes, tag)
     for batch in batches:

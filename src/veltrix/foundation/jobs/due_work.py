@@ -128,9 +128,10 @@ class Retries:
         offers = {offer: end_ms for offer, end_ms in self._offer_ends_ms.items() if end_ms > now_ms}
         self._offer_ends_ms = offers
         due = await records.due(now_ms, limit + len(offers), without)
-        return [record for record in due if _Offer(*_key(record), record.document.due_ms) not in offers][
-            :limit
+        not_offered = [
+            record for record in due if _Offer(*_key(record), record.document.due_ms) not in offers
         ]
+        return not_offered[:limit]
 
     async def record_failure(self, kind: WorkKind, work: Document, error: Exception) -> int:
         """Record a failure, and return the record's next due time, which is in the past for an offer."""
@@ -327,8 +328,10 @@ class DueWork(Generic[_T]):
         except Exception as error:
             await self._retry(record, unclaimed, error)
             return False
-        due_ms, now_ms = 0 if stored is None else stored.document.due_ms, self._clock.now_ms()
-        if now_ms < due_ms <= now_ms + limits.RETRY_MIN_S * 1000:
+        due_ms = 0 if stored is None else stored.document.due_ms
+        now_ms = self._clock.now_ms()
+        asks_for_retry = now_ms < due_ms <= now_ms + limits.RETRY_MIN_S * 1000
+        if asks_for_retry:
             await self._retry(record, unclaimed, Problem("overloaded"))
             return False
         if 0 < due_ms <= now_ms:

@@ -221,6 +221,11 @@ class JobKind(Generic[_Params, _Progress]):
             context.job.state = unknown | msgspec.to_builtins(context.progress)
 
 
+async def _finishes_within(task: asyncio.Future[NextStep], timeout_s: float) -> bool:
+    finished, _ = await asyncio.wait([task], timeout=timeout_s)
+    return bool(finished)
+
+
 def _delete_search_terms(job: Job) -> None:
     """Remove the search terms from the params of a job that has ended, because they may contain a name."""
     if filters := job.params.get("people"):
@@ -535,7 +540,7 @@ class JobRunner:
         context = JobContext(document.organizer, record.id, document.event, job, params, progress, throttle)
         task = asyncio.ensure_future(kind.run_step(context))
         try:
-            while not (await asyncio.wait([task], timeout=limits.JOB_RENEW_S))[0]:
+            while not await _finishes_within(task, limits.JOB_RENEW_S):
                 if context.stopping:
                     return await self._save(record, deepcopy(record.value), JobStatus.STOPPED)
                 renewed = await self._renew_lease(record, context)
@@ -581,6 +586,7 @@ class JobRunner:
         job.ahead, job.total = context.job.done - job.done, context.job.total
         renewed = await self.records.change(record, job, due_ms=self._lease_end_ms())
         current = renewed or await self._reload_if_claimed(record)
+        # The step must stop if the claim is lost, or if a stop request caused the write conflict.
         context.stopping = current is None or (renewed is None and current.value.stopping)
         if current is not None:
             self._claimed[job.claim] = current

@@ -58,7 +58,8 @@ class FallbackCache(Generic[K, T]):
         read = self._reads.get(key)
         if read is None:
             read = self._reads[key] = asyncio.create_task(self._refresh(key), name="records/cache")
-            read.add_done_callback(lambda task: task.cancelled() or task.exception())  # nobody may be waiting
+            # Retrieve any error, because asyncio would log it if no caller is still waiting.
+            read.add_done_callback(lambda task: task.cancelled() or task.exception())
         elif entry is not None and (entry.is_failing or now_s < entry.until_s + self._fresh_s):
             return entry.value
         return await self._with_fallback(_result_of(read), entry)

@@ -209,7 +209,7 @@ class FactReader(ABC, Generic[_Subject]):
             if len(buffer.facts) > self._buffered_facts_max:
                 buffer.drop_oldest()
             self._schedule(fact.partition)
-        elif not fact.seq % _READER_SKIPPED_FACTS_MAX:
+        elif fact.seq % _READER_SKIPPED_FACTS_MAX == 0:
             # Occasionally move the cursor past irrelevant facts too, so that a restart has few to reread.
             self._schedule(fact.partition)
 

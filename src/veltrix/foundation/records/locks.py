@@ -70,12 +70,12 @@ class Locks:
 
     async def _acquire(self, organizer: str, name: str) -> Record[bytes]:
         """Poll until the lock is free, and return its record."""
-        last_seen, abandoned_s = None, 0.0
+        last_seen, lease_end_s = None, 0.0
         while True:
             now_ms = self._clock.now_ms()
             existing = await self._records.get(organizer, name)
             if existing != last_seen:
-                last_seen, abandoned_s = existing, self._clock.monotonic_s() + limits.JOB_LEASE_S
+                last_seen, lease_end_s = existing, self._clock.monotonic_s() + limits.JOB_LEASE_S
             if existing is None:
                 # The time is the version, so the holder of an earlier, deleted record cannot renew this one.
                 record = self._records.new(
@@ -83,7 +83,7 @@ class Locks:
                 )
                 if all(await self._records.add(record)):
                     return record
-            elif existing.document.expires_ms <= now_ms or abandoned_s <= self._clock.monotonic_s():
+            elif existing.document.expires_ms <= now_ms or lease_end_s <= self._clock.monotonic_s():
                 acquired = await self._records.change(existing, b"", expires_ms=now_ms + _LEASE_MS)
                 if acquired is not None:
                     return acquired
@@ -104,6 +104,7 @@ class Locks:
             except PortError as error:
                 _log.warning("turn_not_renewed", turn=record.id, error=str(error))
                 left_ms = min(record.document.expires_ms - now_ms, _LEASE_MS - (now_s - renewed_s) * 1000)
+                # Retry the renewal only while more than half of the lease is left. A release is not retried.
                 lock.lost = released.is_set() or left_ms <= _LEASE_MS // 2
                 continue
             if expires_ms == _RELEASED_MS:

@@ -78,7 +78,8 @@ class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def end_of_minute(at_ms: int) -> int:
     """Round up, so that a period that is shown without seconds includes its end."""
-    return at_ms + -at_ms % 60_000
+    rest_of_minute_ms = (-at_ms) % 60_000
+    return at_ms + rest_of_minute_ms
 
 
 class RestoreStore:

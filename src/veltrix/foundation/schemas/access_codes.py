@@ -212,13 +212,14 @@ def _parse_code_terms(
     discount = (
         None if body.discount is None else _parse_discount(f"{pointer}/discount", body.discount, faults)
     )
+    locks_by_default = discount is None
     return AccessCode(
         hashed,
         body.label,
         uses,
         tuple(body.ticket_types),
         discount,
-        discount is None if body.locks is None else body.locks,
+        locks_by_default if body.locks is None else body.locks,
         parse_window(pointer, body.opens_at, body.closes_at, faults),
     )
 

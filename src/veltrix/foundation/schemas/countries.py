@@ -13,6 +13,8 @@ from veltrix.domain.countries import COUNTRIES
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.texts.plurals import babel_locale
 
+_SELECTED: Final = Markup(" selected")
+
 
 @cache
 def country_names(language: str) -> dict[str, str]:
@@ -45,6 +47,3 @@ def country_options(language: str, chosen: str) -> Markup:
         Markup('<option value="{}"{}>{}</option>').format(code, _SELECTED if code == chosen else "", name)
         for code, name in country_names(language).items()
     )
-
-
-_SELECTED: Final = Markup(" selected")

@@ -66,6 +66,20 @@ from veltrix.foundation.schemas.prices import PriceIn
 from veltrix.foundation.schemas.registration_requests import check_texts, escape_pointer
 from veltrix.foundation.web.problems import FieldFault, invalid_body
 
+_BODY_FIELD_NAMES = {
+    "starts_local": "starts_at",
+    "ends_local": "ends_at",
+    "price_minor": "price/amount_minor",
+    "currency": "price/currency",
+    "window": "closes_at",
+    "closes_ms": "closes_at",
+    "valid": "closes_at",
+    "tax_bp": "tax_percent",
+    "rate_bp": "tax_percent",
+    "asked_with": "categories",
+}
+"""The API's field for each field of `EventSpec` that has another name there."""
+
 
 def parse_event_spec(
     body: EventIn, hashes: KeyedHashes, current: EventSpec | None = None
@@ -165,7 +179,10 @@ def _keeps_legacy_codes(
 
     Editing another setting must not change how old codes work, or let an inactive batch lock the sale.
     """
-    if current is None or current.codes_by_ticket_type or (not codes and batches != current.code_batches):
+    if current is None or current.codes_by_ticket_type:
+        return False
+    # An event that has only batches adopts the current rules when the organizer edits those batches.
+    if not codes and batches != current.code_batches:
         return False
     return replace(current, access_codes=codes).without_code_texts() == current.without_code_texts()
 
@@ -203,6 +220,7 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
     batch_keys = [batch.key for batch in body.code_batches or []]
     for fault in faults:
         parts = fault.field.split(".")
+        # If a rule generated the days, the body has only the first day's times. Other days point to the rule.
         if parts[0] == "days" and isinstance(body.days, DayRuleIn) and len(parts) > 1:
             parts = ["days", *parts[2:]] if parts[1] == "0" else ["days", "rule"]
         # The domain names list items by key, and a JSON pointer by index. `parts[depth]` is the key.
@@ -222,7 +240,10 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         pointer = "/" + "/".join(
             _BODY_FIELD_NAMES.get(part) or escape_pointer(part) for part in _existing_parts(parts, body)
         )
-        if pointer != "/days/rule" or all(earlier.field != pointer for earlier in body_faults):
+        repeats_rule_fault = pointer == "/days/rule" and any(
+            earlier.field == pointer for earlier in body_faults
+        )
+        if not repeats_rule_fault:
             body_faults.append(FieldFault(pointer, fault.code, fault.params))
     return body_faults
 
@@ -242,21 +263,6 @@ def _existing_parts(parts: list[str], body: EventIn) -> list[str]:
         else:
             value = getattr(value, attribute_of(type(value), part), None)
     return parts
-
-
-_BODY_FIELD_NAMES = {
-    "starts_local": "starts_at",
-    "ends_local": "ends_at",
-    "price_minor": "price/amount_minor",
-    "currency": "price/currency",
-    "window": "closes_at",
-    "closes_ms": "closes_at",
-    "valid": "closes_at",
-    "tax_bp": "tax_percent",
-    "rate_bp": "tax_percent",
-    "asked_with": "categories",
-}
-"""The API's field for each field of `EventSpec` that has another name there."""
 
 
 def parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> Text:

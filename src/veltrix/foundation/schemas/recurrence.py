@@ -129,7 +129,8 @@ def parse_rule(text: str, starts: datetime, zone: str) -> ParsedRule | None:
 
 def _is_supported(parts: Mapping[str, str]) -> bool:
     patterns = {**_COMMON_PARTS, **_PARTS_BY_FREQUENCY.get(parts.get("FREQ", ""), {})}
-    if "FREQ" not in parts or parts.keys() >= set(END_PARTS):
+    has_two_ends = "COUNT" in parts and "UNTIL" in parts
+    if "FREQ" not in parts or has_two_ends:
         return False
     if not all(
         name in patterns and re.fullmatch(patterns[name], value, re.ASCII) for name, value in parts.items()
@@ -138,7 +139,7 @@ def _is_supported(parts: Mapping[str, str]) -> bool:
     if parts["FREQ"] == "DAILY":
         return "BYDAY" not in parts or parts.get("INTERVAL", "1") == "1"
     if parts["FREQ"] == "YEARLY" and "BYMONTH" not in parts:
-        return not parts.keys() & _PARTS_IN_MONTH.keys()
+        return parts.keys().isdisjoint(_PARTS_IN_MONTH)  # these parts would count within the whole year
     return "BYSETPOS" not in parts or _are_positions_supported(parts)
 
 
@@ -159,7 +160,8 @@ def is_supported_by_0_7(rule: str) -> bool:
     parts = split_rule(rule)
     selectors = {name: value for name, value in parts.items() if name.startswith("BY")}
     if parts.get("FREQ") != "MONTHLY":
-        return len(parts.get("INTERVAL", "")) <= len("99") and (not selectors or parts["FREQ"] == "WEEKLY")
+        interval_digits = len(parts.get("INTERVAL", ""))
+        return interval_digits <= len("99") and (not selectors or parts["FREQ"] == "WEEKLY")
     max_values = {
         "BYDAY": 5 if re.search(r"\d", parts.get("BYDAY", "")) else 7,
         "BYMONTHDAY": 10,
@@ -237,6 +239,7 @@ def validate_recurrence(recurrence: Recurrence, zone: str) -> Iterator[FieldFaul
         if len(times) > limits.SERIES_DATES_MAX:
             yield FieldFault(f"/{name}", "many_dates", {"most": limits.SERIES_DATES_MAX})
         for index, text in enumerate(times):
+            # An additional date needs a time, whereas an exception may also be a whole day.
             if parse_local_time(text) is None and (name == "dates" or parse_day(text) is None):
                 yield FieldFault(f"/{name}/{index}", "no_local_time", {"given": text})
     if rule is not None and rule.has_end:

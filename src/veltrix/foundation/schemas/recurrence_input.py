@@ -127,6 +127,7 @@ def _adjust_count(text: str, starts: str, zone: str, delta: int) -> str:
     if rule is None or next(iter(rule.dates), None) == first:
         return text
     count = int(rule.parts["COUNT"]) + delta
+    # COUNT=0 is invalid, so such a rule ends at the first occurrence instead.
     return re.sub(r"COUNT=\d+", f"COUNT={count}" if count else f"UNTIL={first:%Y%m%dT%H%M%S}", text)
 
 

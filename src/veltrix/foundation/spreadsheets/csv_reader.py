@@ -115,7 +115,7 @@ def _count_fitting_lines(lines: list[bytes], code_page: str, alphabets: tuple[st
             text = line.decode(code_page)
         except UnicodeDecodeError:
             return -1
-        letters = {char for char in text.lower() if char > "\x7f"} - _PUNCTUATION
+        letters = {char for char in text.lower() if not char.isascii()} - _PUNCTUATION
         if _looks_like_words(text) and any(letters <= set(alphabet) for alphabet in alphabets):
             fitting += 1
     return fitting
@@ -125,7 +125,7 @@ def _looks_like_words(text: str) -> bool:
     """Whether the text looks like words. A wrong code page puts capitals inside words, mixes scripts, or
     leaves no vowels."""
     if any(
-        left.islower() and right.isupper() and (left > "\x7f" or right > "\x7f")
+        left.islower() and right.isupper() and not (left.isascii() and right.isascii())
         for left, right in pairwise(text)
     ):
         return False

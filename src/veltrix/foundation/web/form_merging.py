@@ -105,7 +105,8 @@ def _current_field_name(
     key = submitted.get(f"{prefix}{number}.key", "")
     if not key:  # a new row goes after the existing ones
         existing_rows = sum(f"{prefix}{row}.key" in submitted for row in range(int(number)))
-        return f"{prefix}{len(rows[prefix]) + int(number) - existing_rows}.{suffix}", ""
+        earlier_new_rows = int(number) - existing_rows
+        return f"{prefix}{len(rows[prefix]) + earlier_new_rows}.{suffix}", ""
     if key not in rows[prefix]:
         return None, key
     return f"{prefix}{rows[prefix][key]}.{suffix}", key

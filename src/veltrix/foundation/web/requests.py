@@ -45,6 +45,11 @@ AccessCheck = Callable[[], Awaitable[None]]
 T = TypeVar("T")
 
 JSON: Final = b"application/json"
+PATCH_TYPES: Final = ("application/merge-patch+json", "application/json")
+"""The media types for PATCH. Other JSON types are accepted too, except JSON Patch, which is a list of
+steps."""
+_JSON_ENDINGS: Final = ("+json", "/json")
+_JSON_PATCH: Final = "application/json-patch+json"
 BODY_TIMEOUT_S: Final = 30.0
 CLIENT_CLOSED: Final = "veltrix.client_closed"
 """The HTTP server adds this key to a request's ASGI scope when the client closes the connection."""
@@ -399,7 +404,7 @@ class HttpRequest:
         sent_type = media_type(content_type)
         if sent_type and (not sent_type.endswith(_JSON_ENDINGS) or sent_type == _JSON_PATCH):
             is_patch = self.method == "PATCH"
-            types = PATCH_TYPES if is_patch else PATCH_TYPES[1:]
+            types = PATCH_TYPES if is_patch else ("application/json",)
             raise Problem(
                 "unsupported_media_type",
                 params={"types": ", ".join(types)},
@@ -423,13 +428,6 @@ def _parse_query(raw: bytes, allowed: Sequence[str]) -> dict[str, str]:
         # E-mail addresses have no spaces: a space was a plus sign that was not percent-encoded.
         params[name] = value.strip().replace(" ", "+") if name == "email" else sanitize_line(value)
     return params
-
-
-PATCH_TYPES: Final = ("application/merge-patch+json", "application/json")
-"""The media types for PATCH. Other JSON types are accepted too, except JSON Patch, which is a list of
-steps."""
-_JSON_ENDINGS: Final = ("+json", "/json")
-_JSON_PATCH: Final = "application/json-patch+json"
 
 
 def accept_patch() -> tuple[bytes, bytes]:

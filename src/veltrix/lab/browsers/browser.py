@@ -54,6 +54,9 @@ class Step(StrEnum):
     OWN_STREAM = "own page's stream"
 
 
+_AFTER_ORDER: Final = frozenset({Step.LINE, Step.PAYMENT, Step.OWN_PAGE})
+
+
 class ErrorPage(Exception):
     """Raised when a person would see an error page, or a page without its assets."""
 
@@ -246,9 +249,6 @@ class Browser:
                 self._cookies.pop(pair.partition("=")[0], None)
             else:
                 self._cookies[pair.partition("=")[0]] = path, pair
-
-
-_AFTER_ORDER: Final = frozenset({Step.LINE, Step.PAYMENT, Step.OWN_PAGE})
 
 
 def _pause_s(response: Response) -> float | None:

@@ -93,7 +93,8 @@ class Connection(asyncio.Protocol):
             event, separator, rest = self._event_buffer.partition(b"\n\n")
             if separator:
                 self._event_buffer = rest
-                fields = dict(line.partition(b": ")[::2] for line in event.split(b"\n"))
+                lines = (line.partition(b": ") for line in event.split(b"\n"))
+                fields = {name: value for name, _, value in lines}
                 if b"event" in fields:
                     return fields[b"event"], fields.get(b"data", b"")
             elif self._is_streaming:

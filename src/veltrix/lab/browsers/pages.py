@@ -219,5 +219,6 @@ def _controls(html: str) -> Iterator[dict[str, str]]:
             options = [_attributes(tag) for tag in _OPTION.findall(html, match.end(), end)]
             chosen = [option for option in options if "selected" in option] or options
             values = [option.get("value", "") for option in chosen + options]
-            control["value"] = next((value for value in values if value or "required" not in control), "")
+            allows_empty = "required" not in control
+            control["value"] = next((value for value in values if value or allows_empty), "")
         yield control

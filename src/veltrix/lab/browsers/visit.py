@@ -275,6 +275,7 @@ class Visitor:
             await self._settings.before_order()
         visit.ordered_ns = visit.ordered_ns or time.monotonic_ns()
         reply = await self._send_with_retries(page, form, values)
+        # A reply with "pools" lists the free seats, because too few are left for the order.
         if "pools" in reply and reply["waiting"] < form.settings["waitlist"]:  # accept the waitlist
             reply = await self._send_with_retries(page, form, values | {"gets": "waitlist"})
         self._set_seat_poll_interval(0.0)
@@ -313,7 +314,8 @@ class Visitor:
             try:
                 reply, retry_after_s = await self._send(page, form, values)
                 status = reply.get("status", 0)
-                errors = 0 if reply.get("type", "").endswith(_OUTAGES) else errors
+                if reply.get("type", "").endswith(_OUTAGES):
+                    errors = 0  # an outage neither uses up the retries nor lengthens the pause
                 is_busy = status in (429, 503) and time.monotonic() < until_s
                 if not is_busy and (status < 500 or errors > _RETRIES):
                     return reply

@@ -45,6 +45,7 @@ _SOCKET_BYTES: Final = 5_000  # kernel memory per socket, which a process's memo
 _TICKETS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
 """The ratio of capacity to visitors in each rush, from heavily oversubscribed to half empty."""
 _PAID_EVENT_COUNT: Final = 8
+_PAID_TICKETS_PER_PERSON: Final = 0.4
 _BUSY_SHARE: Final = 0.95  # even a saturated process waits for the others now and then
 _PAGE_STEPS: Final = (Step.EVENT_PAGE, Step.FILES)
 """Loading the event's page and its assets."""
@@ -182,7 +183,7 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
     measured_total, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
     http_factor = measured_total.http_s / expected.http_s
     generator_factor = measured_total.generator_s / expected.generator_s
-    measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _TICKETS_PER_PERSON[1])
+    measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _PAID_TICKETS_PER_PERSON)
     renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _PAID_EVENT_COUNT)
     scaled: dict[str, Any] = {
         field.name: replace(

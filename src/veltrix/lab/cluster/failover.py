@@ -34,6 +34,7 @@ async def arm(cluster: LocalCluster, *, keeps_suspension: bool = False) -> None:
                     if keeps_suspension:
                         is_ready = is_steady(state)
                     elif is_steady(state):
+                        # Deleting the record of the last early failover (`RELEASE`) ends the suspension.
                         same_leader = changed_at(LEADER, state[LEADER].mod_revision)
                         await etcd.run(etcd.txn, [same_leader], [delete(RELEASE)])
                         is_ready = is_armed(state)

@@ -72,10 +72,8 @@ class Plan(Topology):
 
     def nodes_matching(self, name: str) -> list[Node]:
         """Return the nodes selected by a node's name, a kind, a host's name or "all". Raises `KeyError`."""
-        nodes = [
-            node for node in self.nodes if name in (node.name, node.kind.value, node.host, "all") and name
-        ]
-        if not nodes:
+        nodes = [node for node in self.nodes if name in (node.name, node.kind.value, node.host, "all")]
+        if not name or not nodes:  # an empty name would select every node that has no test host
             raise KeyError(name)
         return nodes
 
@@ -136,6 +134,7 @@ def make_plan(
             if test_hosts:  # the hosts get the nodes in turn
                 index_on_host, host_index = divmod(number - 1, len(test_hosts))
                 host = test_hosts[host_index]
+            # Nodes of one kind that share a host use ports that are 100 apart.
             ports = {name: port + 100 * index_on_host for name, port in PORT_NAMES[kind].items()}
             if profile is Profile.SMALL:
                 ports.pop("rest", None)  # one server needs no Patroni

@@ -110,8 +110,12 @@ def _probe_etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     connects earlier.
     """
     endpoint = node.endpoint("client")
-    metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
-    version = metrics and _get(endpoint, "/version", tls)
+    if not _get(endpoint, "/health", tls):
+        return NO_RESPONSE
+    metrics = _get(endpoint, "/metrics", tls)
+    if not metrics:
+        return NO_RESPONSE
+    version = _get(endpoint, "/version", tls)
     if not version or b"not_decided" in version:
         return NO_RESPONSE
     is_leader = b"etcd_server_is_leader 1" in metrics.splitlines()

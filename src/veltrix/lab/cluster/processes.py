@@ -34,7 +34,8 @@ class Process(NamedTuple):
         info = _inspect(self.pid)
         if info is None or info.started != self.started:
             return ""
-        return "paused" if info.state in "Tt" else "running"
+        is_stopped = info.state in "Tt"  # by a signal or by a debugger
+        return "paused" if is_stopped else "running"
 
     def send(self, signum: signal.Signals) -> bool:
         """Send a signal; return whether the process existed."""
@@ -58,7 +59,7 @@ class Process(NamedTuple):
         if not _wait(lambda: not self.state, timeout_s):
             return False
         # Until its parent, usually init, has reaped it, a signal to its id still succeeds.
-        _wait(lambda: not _id_in_use(self.pid) or find(self.pid) is not None, _REAP_TIMEOUT_S)
+        _wait(lambda: _is_id_free_or_reused(self.pid), _REAP_TIMEOUT_S)
         return True
 
 
@@ -69,6 +70,10 @@ def _wait(done: Callable[[], bool], timeout_s: float) -> bool:
             return False
         time.sleep(_POLL_S)
     return True
+
+
+def _is_id_free_or_reused(pid: int) -> bool:
+    return not _id_in_use(pid) or find(pid) is not None
 
 
 def _id_in_use(pid: int) -> bool:
@@ -127,7 +132,7 @@ def process_tree(root: Process) -> list[Process]:
         if info is not None:
             children_by_parent.setdefault(info.parent, []).append(Process(pid, info.started))
     tree = [root]
-    for process in tree:
+    for process in tree:  # also visits the children that the loop appends
         tree += children_by_parent.get(process.pid, [])
     return tree
 

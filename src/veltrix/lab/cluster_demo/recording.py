@@ -133,7 +133,8 @@ class Recording:
         ]
         errors = sum(visit.result is not Result.TICKET for visit in visits)
         wait_s = longest_wait_s(visits)
-        if errors or phase.until_s == inf:
+        is_unfinished = phase.until_s == inf
+        if errors or is_unfinished:
             verdict = "FAIL"
         elif wait_s > phase.goal_s:
             verdict = "SLOW"

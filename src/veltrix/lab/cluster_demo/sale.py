@@ -150,7 +150,11 @@ class Sale:
         """Wait until all present buyers and the next one are served, so that no wait spans two faults."""
         visits = self._recording.visits
         count = len(visits) + 1
-        await _wait_for("tickets", lambda: sum(visit.result is not None for visit in visits[:count]) == count)
+
+        def are_served() -> bool:
+            return len(visits) >= count and all(visit.result is not None for visit in visits[:count])
+
+        await _wait_for("tickets", are_served)
         await asyncio.sleep(_CALM_S)
 
     async def _judge(self) -> None:
@@ -168,6 +172,7 @@ class Sale:
                 "PASS: every buyer has a ticket and its mail, and saw no error page. No order is lost or "
                 f"doubled. The audit replayed {report['commands']:,} commands, and found no difference."
             )
+            # The last cell of a row is the verdict of its phase.
             if slow := [phase.title for phase in recording.phases if recording.row(phase)[-1] == "SLOW"]:
                 recording.verdict += f" Phases with a wait above the goal: {', '.join(slow)}."
 

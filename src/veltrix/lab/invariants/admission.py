@@ -77,7 +77,8 @@ def check_admission(
             *_check_guest_not_held(after),
             *_check_unpaid_limit(state, before, after, is_new=is_new),
         ]
-        if actor is not Actor.ORGANIZER and not (is_new and invitee is not None):
+        is_authorized = actor is Actor.ORGANIZER or (is_new and invitee is not None)
+        if not is_authorized:
             violations += _check_unauthorized_admission(state.spec, before, after, is_new=is_new)
         for violation in violations:
             yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}: {violation}"

@@ -61,6 +61,11 @@ _POSSIBLE_LATER_STATUSES: Final = {
 }
 EXAMPLES_MAX: Final = 3
 
+# The ranks of an order's result, from best to worst.
+_RANK_SEATED: Final = 0
+_RANK_WAITLISTED: Final = 1
+_RANK_REFUSED: Final = 2
+
 
 @dataclass(frozen=True, slots=True)
 class Finding:
@@ -159,25 +164,26 @@ def duplicate_registrations(history: History) -> Iterator[str]:
     """Check that nobody has more registrations than requested, or more active ones than allowed."""
     if history.ledger is None:
         return
-    allowed: Counter[str] = Counter()
+    requested: Counter[str] = Counter()
     emails: set[str] = set()
     for command in history.commands.values():
         email = _canonical_address(command.first.email)
         decided = command.decided_attempt
         emails.add(email)
-        if command.first.kind in _REGISTRATION_KINDS and not (decided and decided.outcome is Outcome.REFUSED):
-            allowed[email] += 1
+        was_refused = decided is not None and decided.outcome is Outcome.REFUSED
+        if command.first.kind in _REGISTRATION_KINDS and not was_refused:
+            requested[email] += 1
     rows: dict[str, list[ExportedRegistration]] = defaultdict(list)
     for row in history.ledger:
         if row.status != "refused":
             rows[_canonical_address(row.email)].append(row)
     for email in sorted(emails):
         person_rows = rows.get(email, [])
-        if sum(row.id not in history.replacements for row in person_rows) > allowed[email]:
+        if sum(row.id not in history.replacements for row in person_rows) > requested[email]:
             registration_ids = ", ".join(row.id for row in person_rows)
             yield (
                 f"{email}: {len(person_rows)} registrations in the export, "
-                f"{allowed[email]} asked for: {registration_ids}"
+                f"{requested[email]} asked for: {registration_ids}"
             )
         active = [row for row in person_rows if row.status in _ACTIVE]
         if history.rules.one_per_email and len(active) > 1:
@@ -294,10 +300,7 @@ def real_time_order_violations(history: History) -> Iterator[str]:
 
 
 def unfair_results(history: History) -> Iterator[str]:
-    """Check that no order fares better than an earlier order for the same tickets, unless seats were freed.
-
-    Results are ranked: 0 got seats, 1 was waitlisted, 2 was refused.
-    """
+    """Check that no order fares better than an earlier one for the same tickets, unless seats were freed."""
     cancels = [cancel for cancel in history.attempts if cancel.kind is Kind.CANCEL]
     may_have_unobserved_cancellations = not history.rules.exclusive or any(
         cancel.answer is None for cancel in cancels
@@ -320,12 +323,12 @@ def unfair_results(history: History) -> Iterator[str]:
         if answer.refusal and answer.refusal not in _SOLD_OUT_REFUSALS:
             continue
         if answer.refusal:
-            rank = 2
+            rank = _RANK_REFUSED
         elif answer.status in _SEATED:
-            rank = 0
+            rank = _RANK_SEATED
         else:
-            rank = 1
-        worst_rank, worst_attempt = worst_results.get(ticket_types, (0, attempt))
+            rank = _RANK_WAITLISTED
+        worst_rank, worst_attempt = worst_results.get(ticket_types, (_RANK_SEATED, attempt))
         if rank < worst_rank and not may_have_unobserved_cancellations:
             yield (
                 f"{_describe_answer(attempt)}, although {_describe_sender(worst_attempt)} with the "
@@ -334,7 +337,7 @@ def unfair_results(history: History) -> Iterator[str]:
         if rank > worst_rank:
             worst_results[ticket_types] = (rank, attempt)
         status = final_status.get(answer.registration, "")
-        if ticket_types in first_waitlisted and (rank == 0 or status in _SEATED):
+        if ticket_types in first_waitlisted and (rank == _RANK_SEATED or status in _SEATED):
             earlier = first_waitlisted[ticket_types].answer
             assert earlier is not None
             yield f"offset {offset} has a seat, while offset {earlier.offset} with the same need waits"

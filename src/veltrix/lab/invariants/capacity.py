@@ -225,7 +225,7 @@ class CapacityModel:
             for waiter in model.waiting.values():
                 if model.is_reserved_for_draw(waiter.need):
                     continue
-                if model.fits(waiter.need) and not _is_blocked_by_earlier_party(model, waiter):
+                if _can_be_promoted(model, waiter):
                     yield (
                         f"{waiter.registration} waits for {waiter.need} in {model.event.id}, "
                         "although that is free"
@@ -447,7 +447,7 @@ def _check_seat_priority(
     if model.is_reserved_for_draw(need) and fact.reason != DRAWN:
         yield f"gets {need} outside the draw, after it has closed"
     if model.is_reserved_for_draw(need) and after.is_listed():
-        return
+        return  # the draw, not the waitlist, sets the order of the entries on its list
     if fact.kind not in _PROMOTION_FACTS:
         overtaken = _waiter_with_priority(model, need, drawn_arrival)
         if overtaken is not None:
@@ -479,11 +479,10 @@ def _waiter_with_priority(model: _EventModel, need: _Need, drawn_arrival: int | 
             has_priority = _overlap(other.need, need) if strict else model.fits(other.need)
             if has_priority:
                 return other.registration
-        elif _overlap(other.need, need) and (
-            (strict and _shares_insufficient_pool(model, other.need, need))
-            or (model.fits(other.need) and not _is_blocked_by_earlier_party(model, other))
-        ):
-            return other.registration
+        elif _overlap(other.need, need):
+            blocks_shared_pool = strict and _shares_insufficient_pool(model, other.need, need)
+            if blocks_shared_pool or _can_be_promoted(model, other):
+                return other.registration
     return None
 
 
@@ -513,9 +512,9 @@ def _apply(
         owner = model.ticket_owners.setdefault(ticket.number, after.id)
         if owner != after.id:
             yield f"{where}: seat {ticket.number} of {after.event} belongs to {owner} and to {after.id}"
+    if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
+        return  # the ceilings stay, because the recipient takes over the freed seats
     for pool in model.capacity:
-        if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
-            break  # the recipient takes over the freed seats
         taken = model.taken[pool]
         model.ceiling[pool] = max(model.capacity[pool], min(model.ceiling.get(pool, 0), taken))
         if taken > model.ceiling[pool]:
@@ -531,6 +530,10 @@ def _uses_capacity(ticket: Ticket) -> bool:
 def _is_strict(model: _EventModel) -> bool:
     waitlist = model.event.spec.waitlist
     return waitlist is not None and waitlist.mode is WaitlistMode.STRICT
+
+
+def _can_be_promoted(model: _EventModel, waiter: _Waiter) -> bool:
+    return model.fits(waiter.need) and not _is_blocked_by_earlier_party(model, waiter)
 
 
 def _is_blocked_by_earlier_party(model: _EventModel, waiter: _Waiter) -> bool:

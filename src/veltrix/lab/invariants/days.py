@@ -86,8 +86,9 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
     span = min(day.starts_local for day in days), max(day.ends_local for day in days)
     if (spec.starts_local, spec.ends_local) != span:
         yield f"the event lasts from {spec.starts_local} to {spec.ends_local}, and its days span {span}"
+    course.event = event
     # A fact about one day (a reminder, move or cancellation) has the day's key as its `reason`.
-    course.event, day = event, spec.day(fact.reason)
+    day = spec.day(fact.reason)
     if day is None:
         return
     if fact.kind is FactKind.EVENT_REMINDED:
@@ -132,6 +133,7 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
         course.purchased_days[after.id] = {
             day.key for day in course.event.spec.coming_days(numbered.log_time_ms)
         }
+    # A person who no longer holds the registration need not be notified.
     for holders in course.recipients.values():
         if after.status not in ACTIVE or holders.get(after.id) != after.person:
             holders.pop(after.id, None)

@@ -155,7 +155,8 @@ def check_winners(
     ):
         outcome = published.get(_entry_hash(registration_id).hex(), "missing")
         drawn_order = decided.get(registration_id)
-        if "_by_organizer" in outcome and drawn_order is None:
+        was_removed_by_organizer = "_by_organizer" in outcome and drawn_order is None
+        if was_removed_by_organizer:  # its seats go to later entries
             continue
         remaining_seats = [
             free - requested

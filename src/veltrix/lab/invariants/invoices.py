@@ -99,8 +99,12 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
                 paid |= orders
             else:
                 unpaid |= orders
-    requesting = (order for order in registrations if order.invoice_wish and not order.invoice_wish.withheld)
-    for order in sorted((paid - unpaid).intersection(map(order_awaiting_invoice, requesting))):
+    awaiting_invoice = {
+        order_awaiting_invoice(registration)
+        for registration in registrations
+        if registration.invoice_wish and not registration.invoice_wish.withheld
+    }
+    for order in sorted((paid - unpaid).intersection(awaiting_invoice)):
         yield f"{order} is paid, and its requested invoice was never issued"
 
 

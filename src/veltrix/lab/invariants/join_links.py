@@ -34,8 +34,10 @@ def leaked_join_links(
         if notice.event not in urls or notice.id not in mails:
             continue
         history = versions[notice.registration]
-        first = max((index for index, (seq, _) in enumerate(history) if seq <= notice.seq), default=0)
-        is_entitled = any(_has_ticket(notice.recipient, version) for _, version in history[first:])
+        index_at_notice = max(
+            (index for index, (seq, _) in enumerate(history) if seq <= notice.seq), default=0
+        )
+        is_entitled = any(_has_ticket(notice.recipient, version) for _, version in history[index_at_notice:])
         if not is_entitled and urls[notice.event].encode() in _decode_mail(mails[notice.id]):
             yield f"notice {notice.id} ({notice.kind}) of {notice.registration} has the link to join"
 

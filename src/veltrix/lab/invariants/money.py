@@ -166,6 +166,7 @@ def _check_refund_terms(state: _ReplayState, numbered: NumberedFact, before: Reg
     if before is None:
         spec = state.events[numbered.fact.event]
         event_percents = []
+        # Buyers may cancel (`returning`), and the event sets no deadline for that (`returning_until`).
         if spec.returning and spec.returning_until is None:
             event_percents = [step.percent for step in spec.refund_steps]
         is_purchase = numbered.fact.kind is not FactKind.REGISTRATION_RECEIVED

@@ -45,7 +45,8 @@ class NoticeState:
 
 def wrong_notice_counts(facts: Iterable[NumberedFact], states: Iterable[NoticeState]) -> Iterator[str]:
     """Find facts without exactly one notice for each recipient and channel."""
-    counts_by_fact: dict[FactPosition, Counter[str]] = defaultdict(Counter)
+    # The number of notices of each fact, by recipient and channel.
+    counts_by_fact: dict[FactPosition, Counter[tuple[str, str]]] = defaultdict(Counter)
     delayed_payment_requests: set[FactPosition] = set()
     for state in states:
         notice = state.notice
@@ -55,7 +56,7 @@ def wrong_notice_counts(facts: Iterable[NumberedFact], states: Iterable[NoticeSt
             delayed_payment_requests.add((partition, notice.seq))
         elif partition < 0:  # a payment reminder, or a notice that an admin action caused
             continue
-        counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
+        counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1
     known: set[FactPosition] = set()
     facts = list(facts)
     holders = {

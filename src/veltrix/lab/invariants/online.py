@@ -169,7 +169,7 @@ def _withheld_refund_minor(registration: Registration) -> int:
     organizer refunds an offline payer, and not from another payer's card payment.
     """
     has_no_refund_decision = all(
-        ticket.kept_minor is ticket.promised_minor is UNSET for ticket in registration.items
+        ticket.kept_minor is UNSET and ticket.promised_minor is UNSET for ticket in registration.items
     )
     if registration.payment is UNSET or has_no_refund_decision:
         return 0
@@ -229,6 +229,7 @@ def _unpaid(
         paid_minor = payment.paid_minor
         ancestor_id = registration.id
         must_be_paid = payment.method is PaymentMethod.ONLINE
+        # Follow the registration back through its rebookings and ticket transfers.
         while ancestor_id:
             must_be_paid = must_be_paid and ancestor_id not in confirmed_by_organizer
             account = _account(by_id[ancestor_id])

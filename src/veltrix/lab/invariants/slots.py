@@ -84,13 +84,16 @@ def check_private_slots(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if order is None or not rows:
             continue
         holders = {slot: holder for slot, holder in holders.items() if holder != order.id}
-        people = Counter(ticket.slot for ticket in order.tickets() if ticket.slot and order.status in SEATED)
-        for slot, count in people.items():
+        people_by_slot = Counter(
+            ticket.slot for ticket in order.tickets() if ticket.slot and order.status in SEATED
+        )
+        for slot, count in people_by_slot.items():
             key, _, number = slot.partition("/")
             row = rows.get((fact.event, key))
             if row and int(number) not in row.closed:
-                is_shared = holders.setdefault((fact.event, slot), order.id) != order.id
-                if is_shared or count < row.min_people or len(people) > 1:
+                first_holder = holders.setdefault((fact.event, slot), order.id)
+                has_other_slots = len(people_by_slot) > 1
+                if first_holder != order.id or count < row.min_people or has_other_slots:
                     yield f"fact {numbered.partition}-{numbered.seq}: {slot} has no single whole group"
 
 

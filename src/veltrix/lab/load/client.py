@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 import httptools
 
-_RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
+_RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER: enabled, with a timeout of 0 seconds
 USER_AGENT: Final = "veltrix-load"
 _RETRY_PAUSE_S: Final = 0.3
 
@@ -326,7 +326,7 @@ async def open_connections(
     resolved = [await resolve(target) for target in targets]
     opened = OpenConnections([], resolved)
     failures: list[ClientError] = []
-    remaining = iter(range(count))
+    remaining = iter(range(count))  # shared by all tasks, so each number is taken once
 
     async def open_some() -> None:
         for number in remaining:

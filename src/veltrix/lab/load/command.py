@@ -181,9 +181,10 @@ async def _run(
     )
     run.connecting_s = time.monotonic() - started_s
     if len(opened.connections) < wanted + spares:
+        # A limit of this machine was reached. Shrink both kinds of connection in proportion.
         spares = spares * len(opened.connections) // (wanted + spares)
         wanted = len(opened.connections) - spares
-        if schedule is None:
+        if schedule is None:  # a closed loop keeps one person for each connection
             del run.scripts[wanted:]
         run.reduction_note = f"{wanted:,}, {opened.stopped_by or OPEN_FILE_LIMIT}"
     run.connections = len(opened.connections)
@@ -217,12 +218,12 @@ async def _run_timed_phase(
     progress_task = asyncio.create_task(_report_progress(runner, progress))
     try:
         with gc_disabled():
-            cpu_s = time.process_time()
+            cpu_before_s = time.process_time()
             if schedule is None:
                 await runner.run_closed_loop(options.concurrency or len(run.scripts))
             else:
                 await runner.run_open_loop(schedule)
-            run.cpu_s = time.process_time() - cpu_s
+            run.cpu_s = time.process_time() - cpu_before_s
     finally:
         progress_task.cancel()
         for connection in runner.connections():

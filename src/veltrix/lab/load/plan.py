@@ -206,6 +206,7 @@ class Planner:
         weights = options.mix.party_weights[: load_event.tickets_per_registration]
         self._sizes = list(range(1, len(weights) + 1))
         self._weights = list(weights)
+        # The ticket type with the fewest pools counts as the standard type.
         self._standard_type, *self._other_types = sorted(
             load_event.rules.ticket_types, key=lambda key: len(load_event.rules.ticket_types[key])
         )

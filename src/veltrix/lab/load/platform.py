@@ -16,6 +16,7 @@ from typing import Any, Final
 _START_S: Final = 60.0
 _STOP_S: Final = 60.0
 _POLL_S: Final = 0.02
+_VELTRIX: Final = (sys.executable, "-m", "veltrix")
 
 
 class PlatformError(Exception):
@@ -133,9 +134,6 @@ class LocalPlatform:
                 raise PlatformError(f"veltrix serve ended with exit code {self.process.returncode}")
             time.sleep(_POLL_S)
         raise PlatformError(f"veltrix serve was not ready after {_START_S:g} s")
-
-
-_VELTRIX: Final = (sys.executable, "-m", "veltrix")
 
 
 def shipped_environment(directory: Path) -> dict[str, str]:

@@ -170,6 +170,7 @@ class Runner:
     def _resend(self, script: Script, request: Request, failed_target: Target | None) -> None:
         """Send the request again, if possible at another URL, as soon as a connection is free."""
         free = self._free
+        # Rotate a live connection to another server to the front, if one is found quickly.
         for _ in range(min(len(free), _CONNECTIONS_SCANNED_MAX)):
             if free[0].alive and (free[0].peer != failed_target or len(self._targets) == 1):
                 break
@@ -202,7 +203,7 @@ class Runner:
         self._abandon_if_disconnected()
 
     def _send(self, connection: Connection, script: Script, request: Request) -> None:
-        connection.call = (script, request)
+        connection.call = (script, request)  # until the response arrives
         request.sent_ns = now_ns = time.monotonic_ns()
         self._outstanding.append((now_ns, connection, request))
         self.counts.sent += 1
@@ -301,12 +302,13 @@ class Runner:
     def _sweep(self) -> None:
         """Time out requests that wait too long, the oldest first."""
         self._sweep_timer = self._loop.call_later(_SWEEP_S, self._sweep)
-        limit_ns = time.monotonic_ns() - self._timeout_ns
+        timeout_cutoff_ns = time.monotonic_ns() - self._timeout_ns
         outstanding = self._outstanding
         while outstanding:
             sent_ns, connection, request = outstanding[0]
-            is_pending = connection.call is not None and connection.call[1] is request
-            if is_pending and sent_ns > limit_ns:
+            _, current_request = connection.call or (None, None)
+            is_pending = current_request is request
+            if is_pending and sent_ns > timeout_cutoff_ns:
                 return
             outstanding.popleft()
             if is_pending:

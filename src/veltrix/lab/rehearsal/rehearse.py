@@ -235,14 +235,17 @@ async def _start_loads(
     stage: Stage, fault: Fault, rehearsal: Rehearsal, started: _StartCounter
 ) -> tuple[list[asyncio.Task[LoadReport]], list[asyncio.Task[BrowserReport]]]:
     """Start the API clients and the browsers."""
-    browsing = [replace(rehearsal, rate_per_s=per_s, events=1) for per_s in rehearsal.browser_rates(fault)]
-    events = [None, await open_paid_event(stage)] if browsing else []
+    # There are two browser loads or none. The first creates its own free event (None), and the second pays.
+    browser_rehearsals = [
+        replace(rehearsal, rate_per_s=per_s, events=1) for per_s in rehearsal.browser_rates(fault)
+    ]
+    events = [None, await open_paid_event(stage)] if browser_rehearsals else []
     loads = [
         asyncio.create_task(execute(options, started)) for options in _load_options(stage, fault, rehearsal)
     ]
     browser_loads = [
         asyncio.create_task(browse(stage, next(_load_options(stage, fault, browsers)), event, started))
-        for browsers, event in zip(browsing, events, strict=True)
+        for browsers, event in zip(browser_rehearsals, events, strict=True)
     ]
     return loads, browser_loads
 
@@ -303,6 +306,7 @@ def _busy_partitions(offsets: OffsetWatcher) -> list[int]:
         for sample in samples
         for partition in sample.offsets
     }
+    # The first sample of an idle partition also counts as progress, so require several advances.
     return sorted(partition for partition in partitions if len(offsets.progress_times(partition)) > 2)
 
 
@@ -346,7 +350,7 @@ def _evaluate(
 ) -> Result:
     histories = [report.history for report in reports]
     from_s, until_s = timeline.injection_started_s, timeline.healing_started_s
-    if fault.goal_s is None:
+    if fault.goal_s is None:  # no failover is expected, so the measurement includes the healing
         until_s = timeline.healing_ended_s
     decision_stalls = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
     intake_stalls = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]

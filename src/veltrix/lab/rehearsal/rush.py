@@ -90,7 +90,7 @@ async def rehearse_rushes(
         for _ in range(3):
             await run_rush(stage, warm_up)
         for fault in [fault for fault in faults for _ in range(repeat)]:
-            if results and results[-1].victims:
+            if results and results[-1].victims:  # the killed nodes were restarted, and are cold
                 await run_rush(stage, warm_up)
             record(await _rehearse(stage, rush, fault))
     return results
@@ -115,13 +115,17 @@ async def _rehearse(stage: Stage, rush: Rush, fault: Fault) -> RushResult:
         visits.append(visit)
         return True
 
+    def is_one_third_decided() -> bool:
+        return 3 * sum(visit.decided_ns > 0 for visit in visits) >= rush.browsers
+
     timeouts_before = _count_pool_timeouts(cluster)
     browsing = asyncio.create_task(run_rush(stage, rush, admit))
     watching = asyncio.create_task(context.offsets.watch())
     try:
-        while 3 * sum(visit.decided_ns > 0 for visit in visits) < rush.browsers and not browsing.done():  # noqa: ASYNC110 - visits have no event
+        while not (is_one_third_decided() or browsing.done()):  # noqa: ASYNC110 - visits have no event
             await asyncio.sleep(_POLL_S)
         watching.cancel()
+        # All visits are for the same event, so the first visit gives the partition.
         context.partitions = [partition_of(visit.event.rules.event) for visit in visits[:1]]
         await asyncio.to_thread(fault.inject, context)
         served = sum(visit.result is not None for visit in visits)

@@ -79,7 +79,8 @@ async def set_up_stage(
         (cluster.directory / VARIABLES_FILE).write_text(json.dumps(variables), encoding="utf-8")
         staged = replace(cluster, variables=variables)
         if cluster.is_running:
-            stack.push_async_callback(asyncio.to_thread, replace(cluster, variables={}).restart, nodes)
+            unstaged = replace(cluster, variables={})
+            stack.push_async_callback(asyncio.to_thread, unstaged.restart, nodes)
             await in_thread(partial(staged.restart, nodes), report_status)
         else:
             await in_thread(staged.up, report_status)

@@ -322,7 +322,8 @@ def _refunded_after_cancellation(exchanges: Iterable[Exchange], cancelled: Mappi
     for exchange in exchanges:
         if exchange.path.endswith("/money-returns") and exchange.status == 200 and exchange.place:
             registration = exchange.answer["registration"]
-            if exchange.place[1] > cancelled.get(registration["event"], sys.maxsize):
+            _, offset = exchange.place
+            if offset > cancelled.get(registration["event"], sys.maxsize):
                 refunded.add(registration["id"])
     return refunded
 
@@ -350,7 +351,7 @@ async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[in
                 open_refunds.discard(refund)
                 if status is RefundStatus.SENT:
                     amounts[record.offset] = -amount_minor
-                elif not was_open:
+                elif not was_open:  # a refund that had been sent has failed, so its money is back
                     amounts[record.offset] = amount_minor
             case JoinOccurrence(handover=handover):
                 amounts[record.offset] = sum(funds.amount_minor for funds in handover.funds)
@@ -395,6 +396,7 @@ async def _check_responses(run: FinishedRun, transfers: Mapping[str, int]) -> li
     """Check the answers event by event, with the functions that also check load tests on real platforms."""
     violations: list[str] = []
     cancels = [exchange for exchange in run.exchanges if exchange.cancelled_link]
+    # Ignore cancellations that came after a ticket transfer had revoked their link (410 Gone).
     late_keys = {
         cancel.key for cancel in cancels if cancel.status == 410 and cancel.cancelled_link in transfers
     }
@@ -451,12 +453,12 @@ async def _history(
             continue
         for pool in fact.fact.event_after.spec.pools:
             capacities[pool.key].add(pool.capacity)
-    is_stable = all(len(values) == 1 for values in capacities.values()) and not any(
-        ticket_type.addon_to is not None for ticket_type in spec.ticket_types
-    )
+    has_changed_capacity = any(len(values) > 1 for values in capacities.values())
+    has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.ticket_types)
     cancel_paths = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in requests}
     cancel_paths.add(f"/v1/events/{view.event.id}/actions")  # the history lacks these cancellations
-    is_stable = is_stable and not any(exchange.path in cancel_paths for exchange in run.exchanges)
+    has_unrecorded_cancellations = any(exchange.path in cancel_paths for exchange in run.exchanges)
+    is_stable = not (has_changed_capacity or has_addons or has_unrecorded_cancellations)
     versions = {
         decision.rules_version
         for decision in run.partitions[view.partition].decisions

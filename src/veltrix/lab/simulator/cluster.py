@@ -312,7 +312,7 @@ class Cluster:
                     self.crash(host)
                 self.ensure_running(host)
             return
-        if host.process is process and process is not None:
+        if process is not None:  # paused or still starting, so it cannot stop gracefully
             self.crash(host)
         self.ensure_running(host)
 
@@ -330,6 +330,7 @@ class Cluster:
             await asyncio.sleep(RESTART_DELAY_S)
 
     async def _start_service(self, host: Host) -> Any:
+        # Calls `_registration`, `_processing` or `_notification`.
         service = await getattr(self, f"_{host.kind}")(host)
         await service.start()
         return service
@@ -393,7 +394,7 @@ class Cluster:
     async def _notification(self, host: Host) -> NotificationService:
         engines = self.engines
         notices = SimNotices(self.engines)
-        router = self.mail_provider and MailRouter(self.mail_provider, self.mail_provider, notices)
+        router = MailRouter(self.mail_provider, self.mail_provider, notices) if self.mail_provider else None
         return NotificationService(
             notices=notices,
             queries=SimLedger(engines),

@@ -266,7 +266,8 @@ class SimCoordinator:
             self._check_open()
             await asyncio.wait([waiting], timeout=RETRY_PAUSE_S)
             return waiting.result() if waiting.done() else ("", NO_TERM)
-        return granted if granted[0] else await waiting
+        granted_resource, _ = granted
+        return granted if granted_resource else await waiting
 
     def _withdraw_claim(self, claim_id: int) -> None:
         """Leave the queues. If this message is lost, the next renewal repeats it."""
@@ -300,7 +301,8 @@ class SimCoordinator:
                 continue
             for claim_id in claim_ids:
                 resource, term = states.get(claim_id, ("", NO_TERM))
-                if resource or claim_id not in states:
+                is_lost = claim_id not in states
+                if resource or is_lost:
                     self._on_notification(claim_id, resource, term)
 
     async def _call(self, handle: Callable[..., None], *args: Any) -> Any:

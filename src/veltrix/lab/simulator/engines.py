@@ -405,7 +405,8 @@ class RemoteAdapter:
 
     async def _call(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         if self._server.name == "provider" and len(args) > 1:
-            self._network.attempts[f"the provider was asked to {name} {getattr(args[1], 'id', args[1])}"] += 1
+            subject = args[1]  # a payment, a refund or a request; the first argument is the account
+            self._network.attempts[f"the provider was asked to {name} {getattr(subject, 'id', subject)}"] += 1
         operation = partial(getattr(self._adapter, name), *args, **kwargs)
         return await self._network.execute(self._server, operation, writes=name not in _READ_METHODS)
 

@@ -135,7 +135,9 @@ def expand_imports(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
             if number in rows:
                 row = rows[number]
                 status = _STATUS_BY_ROW_RESULT.get(row["result"], 400)
-                answer = row if status != 201 else {**row, "registration": {**row, "id": row["registration"]}}
+                answer = row
+                if status == 201:  # nest the registration, as the response to a single request does
+                    answer = {**row, "registration": {**row, "id": row["registration"]}}
             yield replace(exchange, path=path, key=key, body=body, status=status, answer=answer)
 
 
@@ -232,7 +234,10 @@ def _got_decision(exchange: Exchange) -> bool:
 
 
 def _gives_up(exchange: Exchange) -> bool:
-    """Return whether the client abandons this request instead of retrying it after the faults end."""
+    """Return whether the client abandons this request instead of retrying it after the faults end.
+
+    Such a request is marked as `retried`, so that the checks do not demand a final answer to it.
+    """
     return exchange.key.startswith(NO_KEY_PREFIX) or exchange.client == BUYER
 
 

@@ -181,7 +181,8 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         if faults:
             nemesis.weights = dict.fromkeys(faults, 1.0)
         sites = tuple(cluster.buggify.probabilities.items())
-        for disaster in features_of(seed).intersection(DISASTERS):
+        if disasters := features_of(seed).intersection(DISASTERS):
+            (disaster,) = disasters
             return draw_disaster_plan(seed, seconds, disaster, nemesis.generate_strikes(seconds), sites)
         lowered_limits = choose_lowered_limits(cluster.chance.stream("bounds"))
         conference = "conference" in features_of(seed)
@@ -221,9 +222,8 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     loop.environment.append(lambda: override_limits(dict(plan.bounds)))
     with timeline.listening(cluster.defects, tracing=tracing):
         try:
-            simulate, limit_s = (
-                (run_disaster, DISASTER_MAX_S) if plan.disaster else (_run_and_check, RUN_MAX_S)
-            )
+            simulate = run_disaster if plan.disaster else _run_and_check
+            limit_s = DISASTER_MAX_S if plan.disaster else RUN_MAX_S
             simulation = simulate(cluster, nemesis, plan, recorder, observer, mailbox)
             result.complaints += loop.run(simulation, plan.seconds + limit_s)
         except Stalled as stalled:

@@ -111,7 +111,7 @@ class EngineLedger(MemoryLedger):
         if mark == self.version:
             return
         for number in range(mark, self.version):
-            self._write_log[number] = 0, "", ()
+            self._write_log[number] = 0, "", ()  # a no-op, so that later versions keep their numbers
         self._record_write("")
         self.replica, self.replica_version = MemoryLedger(clock=self._replica_clock), 0
         self._catch_up(self.version)
@@ -133,9 +133,10 @@ class EngineLedger(MemoryLedger):
         """Return the primary or the lagging replica, for a reader that has already seen `seen_version`."""
         if self.replica is None or not self.behaviour.behind_s or seen_version >= self.version:
             return self
-        before_ms = self._clock.now_ms() - self.behaviour.behind_s * 1000
+        replicated_until_ms = self._clock.now_ms() - self.behaviour.behind_s * 1000
         while self.replica_version < self.version:
-            if self.replica_version >= seen_version and self._write_log[self.replica_version][0] > before_ms:
+            next_write_ms, _, _ = self._write_log[self.replica_version]
+            if self.replica_version >= seen_version and next_write_ms > replicated_until_ms:
                 self.stale_reads += 1
                 return self.replica
             self._catch_up(self.replica_version + 1)

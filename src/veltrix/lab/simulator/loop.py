@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 TIMER_SLOT_S: Final = 0.0625
 """The width of the time slots in which `Timers` keeps timers that are not yet in its heap."""
 ScheduledCall = Any  # (call, context); the call is None in a cancelled handle
-Timer = tuple[float, int, "SimProcess", ScheduledCall]
+Timer = tuple[float, int, "SimProcess", ScheduledCall]  # (due time, serial number, process, call)
 
 
 class Timers:
@@ -58,6 +58,7 @@ class Timers:
         if self._slots:
             slot = min(self._slots)
             self._heap_end_s = (slot + 1) * TIMER_SLOT_S
+            # `timer[3]` is the `ScheduledCall`, whose first item is None once it is cancelled.
             self.heap += [timer for timer in self._slots.pop(slot) if timer[3][0] is not None]
             heapq.heapify(self.heap)
             return True
@@ -203,6 +204,8 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         """End a process between two of its callbacks."""
         process.ended = True
         self._suspend(process)
+        # Present and future callbacks go to a queue that never runs. The queue keeps their coroutines
+        # alive, because garbage collection would run their `finally` blocks.
         self._discarded.extend(process.ready)
         process.ready = self._discarded
 

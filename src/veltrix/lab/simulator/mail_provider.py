@@ -70,7 +70,8 @@ class MailProvider:
         if self._outage_start_s <= now_s < self._outage_end_s:
             return Attempt(SendOutcome.NOT_SENT, "connection refused", is_server_unavailable=True)
         self._attempts_by_minute[now_s // 60] += 1
-        if 0 < self._quota < self._attempts_by_minute[now_s // 60]:
+        has_quota = self._quota > 0
+        if has_quota and self._attempts_by_minute[now_s // 60] > self._quota:
             return self._over_quota_response
         attempt: Attempt = await cluster.channel.send(mail)
         recipient_random = cluster.chance.dice(f"mailbox of {mail.recipient}")

@@ -197,8 +197,8 @@ class EngineObserver:
 
     def _on_published(self, batch: FactBatch) -> None:
         """Check published facts, and track the sequence number up to which the topic has no gaps."""
-        for fact in batch.facts[-1:]:
-            self.report(self._monitor.check_publication(batch.partition, fact.seq))
+        if batch.facts:
+            self.report(self._monitor.check_publication(batch.partition, batch.facts[-1].seq))
         out_of_order = self._out_of_order[batch.partition]
         contiguous_seq = self._published_seqs.get(batch.partition, 0)
         out_of_order.update(fact.seq for fact in batch.facts)

@@ -204,7 +204,8 @@ class SimulatedProvider(WithoutBalance):
 
     def _movements_of(self, page_id: str) -> Iterator[Movement]:
         page = self.pages[page_id]
-        common_fields = page.opening.currency, 0, page.opening.id
+        at_ms = 0
+        common_fields = page.opening.currency, at_ms, page.opening.id
         if page.state is ProviderPaymentState.PAID:
             fee_minor = page.fee_minor or 0
             amount_minor = page.opening.amount_minor

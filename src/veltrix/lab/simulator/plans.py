@@ -206,6 +206,8 @@ class PlannedWorkload(Workload):
 
     async def _run_random_client(self) -> None:
         """Run one client of a random kind; most clients register."""
+        # The optional features each draw their own number. Visitors and changing registrants share the
+        # low end of `roll`, and scanners have its high end.
         roll = self.random.random()
         if self.errands is not None and self.random.random() < ERRANDS_SHARE:
             await self.errands.visit(self.random)

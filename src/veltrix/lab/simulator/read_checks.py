@@ -136,12 +136,15 @@ def wrong_registration_reads(exchanges: Sequence[Exchange], lost_s: Sequence[flo
         if read.status != 200:
             continue
         version = read.answer["registration"]["version"]
-        scope = link if strong else f"{link} by {read.client} at {read.host}"
+        # A strong read must not fall behind any earlier read of the link. An ordinary read is compared only
+        # with the same client's reads at the same host.
+        session = f"{link} by {read.client} at {read.host}"
+        scope = link if strong else session
         newest = _highest_observed(observed[scope], read)
         if version < newest:
             reader = "a strong read" if strong else read.host
             yield f"{reader} gave version {version} of {link} at {read.sent_s:.3f} s, after {newest}"
-        for key in (link, f"{link} by {read.client} at {read.host}"):
+        for key in (link, session):
             observed[key].append(_Observation.from_read(read, version, () if strong else lost_s))
 
 

@@ -84,19 +84,22 @@ def to_text(scenario: Scenario) -> str:
         "bounds": dict(plan.bounds),
         "conference": plan.conference,
         "disaster": plan.disaster,
-        "strikes": [
-            {"number": strike.number, "at_s": strike.at_s, "fault": strike.fault} for strike in plan.strikes
-        ],
-        "visits": [{"number": visit.number, "at_s": visit.at_s} for visit in plan.visits],
     }
-    head = {key: value for key, value in document.items() if key not in ("strikes", "visits")}
-    lines = [f"  {json.dumps(key)}: {json.dumps(value)}," for key, value in head.items()]
-    for name in ("strikes", "visits"):
-        entries = ",\n".join(f"    {json.dumps(entry)}" for entry in document[name])  # type: ignore[attr-defined]  # both are lists
-        lines.append(f"  {json.dumps(name)}: [" + (f"\n{entries}\n  ]" if entries else "]"))
-        if name == "strikes":
-            lines[-1] += ","
-    return "{\n" + "\n".join(lines) + "\n}\n"
+    strikes = [
+        {"number": strike.number, "at_s": strike.at_s, "fault": strike.fault} for strike in plan.strikes
+    ]
+    visits = [{"number": visit.number, "at_s": visit.at_s} for visit in plan.visits]
+    fields = [f"  {json.dumps(key)}: {json.dumps(value)}" for key, value in document.items()]
+    fields += [_list_field("strikes", strikes), _list_field("visits", visits)]
+    return "{\n" + ",\n".join(fields) + "\n}\n"
+
+
+def _list_field(name: str, entries: Collection[object]) -> str:
+    """Format a JSON field whose list has one entry on each line."""
+    if not entries:
+        return f'  "{name}": []'
+    lines = ",\n".join(f"    {json.dumps(entry)}" for entry in entries)
+    return f'  "{name}": [\n{lines}\n  ]'
 
 
 def from_text(text: str, *, any_python: bool = False) -> Scenario:

@@ -145,9 +145,8 @@ class Shop:
         due_payments = await self.stored_documents.due("online_payment", until_ms, _DUE_PAYMENTS_MAX)
         paid_ids = {payment.payment for payment in self.payments()}
         still_open_ids = _payments_open_beyond(until_ms, registrations) - paid_ids if due_payments else set()
-        return len(due_payments) < _DUE_PAYMENTS_MAX and still_open_ids.issuperset(
-            document.id for document in due_payments
-        )
+        is_complete_list = len(due_payments) < _DUE_PAYMENTS_MAX
+        return is_complete_list and all(document.id in still_open_ids for document in due_payments)
 
     async def skip_a_day(self, now_ms: int) -> bool:
         """Make the next day's background checks due now, and return whether there are any.

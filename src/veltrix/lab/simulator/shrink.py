@@ -114,13 +114,15 @@ def shrink_run(
     """Return the smallest plan found that fails like this run, and its first complaint."""
     assert failed_run.plan is not None and failed_run.complaints, "only a failed run can be shrunk"
     kinds = {kind_of(complaint) for complaint in failed_run.complaints}
-    latest_complaint = [failed_run.complaints[0]]
+    latest_complaint = failed_run.complaints[0]
 
     def fails(plan: Plan) -> bool:
+        nonlocal latest_complaint
         complaints = run_plan(plan).complaints
         matching_complaints = [complaint for complaint in complaints if kind_of(complaint) in kinds]
-        latest_complaint[:] = matching_complaints[:1] or latest_complaint
+        if matching_complaints:
+            latest_complaint = matching_complaints[0]
         return bool(matching_complaints)
 
     smallest_plan = Shrinker(fails, max_runs=max_runs, on_progress=on_progress).shrink(failed_run.plan)
-    return smallest_plan, latest_complaint[0]
+    return smallest_plan, latest_complaint

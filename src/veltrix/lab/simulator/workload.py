@@ -261,8 +261,8 @@ class Workload:
         hosts = self._hosts()
         random = self.random
         first_host = random.randrange(len(hosts))
-        for number in range(first_host, first_host + max_attempts):
-            host = hosts[number % len(hosts)]  # each retry goes to the next host
+        for attempt in range(max_attempts):
+            host = hosts[(first_host + attempt) % len(hosts)]  # each retry goes to the next host
             path = f"/v1/events/{request.event}/registrations"
             body = request.body
             headers = {"idempotency-key": request.key, "prefer": "wait=3"}
@@ -283,7 +283,7 @@ class Workload:
                 if request.is_final:
                     return
             request.tries += 1
-            wait_s = min(max(wait_s, BACKOFF_BASE_S * 2 ** (number - first_host)), BACKOFF_MAX_S)
+            wait_s = min(max(wait_s, BACKOFF_BASE_S * 2**attempt), BACKOFF_MAX_S)
             if random.random() >= BACKOFF_SHARE:
                 wait_s = 0.25
             wait_s *= 0.5 + random.random()
@@ -507,7 +507,7 @@ class ChangingRegistrants:
         if roll < CONCURRENT_CHANGE_SHARE:
             await asyncio.gather(self._ask(random, link, "transfer", body), self._move(random, link, ticket))
         else:
-            if roll < (1 + CONCURRENT_CHANGE_SHARE) / 2:
+            if roll < (1 + CONCURRENT_CHANGE_SHARE) / 2:  # half of the remaining transfers
                 body["seat"] = ticket["number"]
             await self._ask(random, link, "transfer", body)
 

@@ -77,6 +77,7 @@ ACCEPTED: Final = Objective(
     events=f"sum(rate(veltrix_http_requests_total{{{_WRITES}}}[5m]))",
     errors=(
         f'sum(rate(veltrix_http_requests_total{{{_WRITES}, status="5xx"}}[5m]))\n'
+        # Without any 5xx series, the result would be empty instead of 0.
         f"or 0 * sum(rate(veltrix_http_requests_total{{{_WRITES}}}[5m]))"
     ),
 )

@@ -5,6 +5,7 @@ Contradictory settings are rejected earlier, when the configuration is loaded.
 
 from __future__ import annotations
 
+import math
 import os
 import shutil
 import stat
@@ -347,7 +348,7 @@ def judge_open_files(config: Config, limit: int) -> Iterator[Finding]:
     """Check the open-file limit, as each connection needs a file. `limit` -1 means unlimited."""
     http = config.http
     processes = 1 if config.clustered else max(1, http_processes_of(http))
-    needed = -(-(http.held_requests_max + http.streams_max) // processes) + SPARE_FILES
+    needed = math.ceil((http.held_requests_max + http.streams_max) / processes) + SPARE_FILES
     if 0 <= limit < needed:
         yield advice(
             "open_files",
@@ -368,10 +369,8 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         return
     remedy = "run veltrix backup each night, as deploy/systemd/veltrix-backup.timer does"
     has_replica_elsewhere = config.replica.url and not _replicas_beside_data(config)
-    replica_risk = (
-        has_replica_elsewhere and "the replica is the only current copy, and deletions reach it too"
-    )
-    consequence: str = replica_risk or "if the disk fails, all registrations are lost"
+    replica_risk = "the replica is the only current copy, and deletions reach it too"
+    consequence = replica_risk if has_replica_elsewhere else "if the disk fails, all registrations are lost"
     try:
         age_s = (time.time() if now_s is None else now_s) - (data_directory / LATEST_BACKUP).stat().st_mtime
         latest = Path((data_directory / LATEST_BACKUP).read_text("utf-8").strip())
@@ -382,7 +381,7 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         yield danger("no_backup", "the latest backup", f"{latest} is gone", consequence, remedy)
     elif age_s > limits.BACKUP_OLD_S:
         days = f"{age_s / 86_400:.0f} days old"
-        consequence = replica_risk or "what came since is lost if the disk fails"
+        consequence = replica_risk if has_replica_elsewhere else "what came since is lost if the disk fails"
         yield danger("no_backup", "the latest backup", days, consequence, remedy)
     elif _device(latest) == _device(data_directory) and not has_replica_elsewhere:
         yield advice(
@@ -446,7 +445,7 @@ def _is_mounted_by_kubernetes(path: Path) -> bool:
 
     The pod cannot change the modes of such volumes and secrets, and has no other users who could read them.
     """
-    return "KUBERNETES_SERVICE_HOST" in os.environ and path.stat().st_uid == 0 != os.geteuid()
+    return "KUBERNETES_SERVICE_HOST" in os.environ and path.stat().st_uid == 0 and os.geteuid() != 0
 
 
 def _is_shared_only_with_service(path: Path, mode: int, data: Path) -> bool:
@@ -457,7 +456,8 @@ def _is_shared_only_with_service(path: Path, mode: int, data: Path) -> bool:
         return False
     return (
         file_stat.st_uid == 0
-        and file_stat.st_gid == data_stat.st_gid != 0
+        and file_stat.st_gid == data_stat.st_gid
+        and file_stat.st_gid != 0
         and not mode & (stat.S_IWGRP | stat.S_IRWXO)
     )
 

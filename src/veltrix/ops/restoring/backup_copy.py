@@ -140,7 +140,7 @@ def _check_target(data: DataDirectory, backup: _Backup) -> None:
         and (marker.backup or _is_interrupted_legacy_copy(data, backup))
         and not marker.copied
     ):
-        return
+        return  # the files there are from an interrupted copy, and may be replaced
     if any(data.path.glob("*.db")):
         hint = f". To complete its restore, run: {data.command('restore')}" if marker is not None else ""
         raise Mismatch(

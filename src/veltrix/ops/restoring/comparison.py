@@ -58,6 +58,7 @@ class Comparison:
             documents = surviving(self.later.documents)
             entries = audit_records(documents, foundation.signer, foundation.ports.entropy)
             for organizer in self.organizers:
+                # Entries come newest first, so the scan ends at the newest entry of the backup.
                 known = await foundation.audit_log.records.page(organizer, limit=1)
                 async for record in entries.scan(organizer):
                     if known and record.position <= known[0].position:

@@ -169,6 +169,7 @@ def _download_other_databases(litestream: Litestream, staging: Path, step: Step)
     def fetch(name: str) -> None:
         target_transaction = manifest.transactions[name]
         available = litestream.transactions(name)
+        # `available` is sorted newest first, so both lists begin with the transaction nearest the target.
         earlier = [number for number in available if number <= target_transaction]
         later = [number for number in reversed(available) if number >= target_transaction]
         if not later:

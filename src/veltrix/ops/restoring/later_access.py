@@ -165,6 +165,7 @@ async def _replace_secrets(
     """Take over the later secrets. They grant nothing, and the receiver verifies webhooks with them."""
     ends_ms = {secret.id: secret.ends_ms for secret in later}
     for secret in secrets:
+        # A secret that the later state lacks ends at its creation, so that it is no longer used.
         if (end_ms := ends_ms.get(secret.id, secret.created_ms)) is not None:
             await endpoints.end_secret(secret.id, end_ms)
     known = {secret.id for secret in secrets}

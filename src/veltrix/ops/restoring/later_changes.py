@@ -119,9 +119,8 @@ class LaterChanges:
             self.report.open_items += await lost_orders(queries, *later_stores, restore.backup_ms)
         for organizer in self._organizers:  # also those without events have access to check
             await restores.announce(organizer, restore)
-        is_lost = restore.privacy_requests_lost or not all(
-            map(self._is_repeated, (SUPPRESSIONS, CONSENTS, ERASURES))
-        )
+        is_privacy_repeated = all(self._is_repeated(kind) for kind in (SUPPRESSIONS, CONSENTS, ERASURES))
+        is_lost = restore.privacy_requests_lost or not is_privacy_repeated
         await restores.save(msgspec.structs.replace(restore, privacy_requests_lost=is_lost, is_complete=True))
 
     def _is_repeated(self, kind: str) -> bool:

@@ -41,10 +41,13 @@ async def later_suppressions(comparison: Comparison) -> AsyncIterator[LaterChang
             known = await settings.suppressed([(organizer, each.address) for each in page])
             for suppression in page:
                 if suppression.category not in known.get((organizer, suppression.address), ()):
-                    build = comparison.removal if suppression.reason is Reason.MANUAL else LaterChange
                     repeat = partial(_suppress, comparison.session, suppression)
                     text = f"suppress an address ({suppression.reason})"
-                    yield build(organizer, text, repeat, Origin(suppression.created_ms))
+                    origin = Origin(suppression.created_ms)
+                    if suppression.reason is Reason.MANUAL:
+                        yield comparison.removal(organizer, text, repeat, origin)
+                    else:
+                        yield LaterChange(organizer, text, repeat, origin)
 
 
 async def _suppression_pages(comparison: Comparison, organizer: str) -> AsyncIterator[Sequence[Suppression]]:

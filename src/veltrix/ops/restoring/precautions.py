@@ -170,8 +170,9 @@ def _is_in_period(payment: Record[UnmatchedPayment], from_ms: int, until_ms: int
     """Whether the payment was imported after `from_ms` and arrived before `until_ms`."""
     created_ms = payment.document.created_ms
     last_day = local_day(until_ms, "UTC").isoformat()
-    # `day` is the ISO date on the bank statement, or "" if the statement has none.
-    return from_ms < created_ms and (created_ms < until_ms or "" < payment.value.day <= last_day)
+    statement_day = payment.value.day  # an ISO date, or "" if the bank statement has none
+    is_dated_in_time = statement_day != "" and statement_day <= last_day
+    return from_ms < created_ms and (created_ms < until_ms or is_dated_in_time)
 
 
 async def _unmatched_transfer_items(

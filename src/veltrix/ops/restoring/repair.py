@@ -312,7 +312,7 @@ async def _run_processing_service(
 
 
 async def _wait_until_decided(
-    service: ProcessingService, progress: Step, get_mismatch: Callable[[], str] = str
+    service: ProcessingService, progress: Step, get_mismatch: Callable[[], str] = lambda: ""
 ) -> dict[int, PartitionHead]:
     """Wait until each partition has processed its whole log, and return the partitions' positions.
 

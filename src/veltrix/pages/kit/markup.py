@@ -73,4 +73,5 @@ def _attribute_name(name: str) -> str:
 def initials(name: str) -> str:
     """The first letters of the first and the last word."""
     words = name.split()
-    return "".join(word[0] for word in words[:1] + words[1:][-1:]).upper()
+    outer_words = [words[0], words[-1]] if len(words) > 1 else words
+    return "".join(word[0] for word in outer_words).upper()

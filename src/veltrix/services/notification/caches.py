@@ -59,6 +59,7 @@ class NoticeEvents:
     async def get(self, event: str) -> Event | None:
         """The event, or None if the ledger has none of that id."""
         cached = self._cache.get(event)
+        # An event that only came with a fact has no count of skipped ticket numbers, so it must be read once.
         was_loaded = event in self._skipped_ticket_numbers
         if cached is not None and was_loaded and self.clock.monotonic_s() - cached.cached_s < _EVENT_FRESH_S:
             return cached.event

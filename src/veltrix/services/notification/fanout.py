@@ -105,7 +105,8 @@ class FanOuts:
         numbered_fact = facts[0]
         if self.barriers is not None and (event := numbered_fact.fact.event_after):
             versions = await self.barriers.versions(job.organizer)
-            if event.version > versions.get(event.id, event.version):
+            # A message that was sent before this change is still being queued, and must go first.
+            if event.id in versions and versions[event.id] < event.version:
                 return False
         # Simulations sometimes force tiny pages (`buggify`), and check that paging occurs (`sometimes`).
         page_size = 2 if buggify("fanout.tiny_page") else FAN_OUT_PAGE

@@ -251,8 +251,10 @@ class NoticeDataLoader:
     async def _is_pass_gone(self, pass_id: str, recipient: Person) -> bool:
         """Whether the pass that paid for the ticket is no longer confirmed, or belongs to somebody else."""
         visit_pass = await self.queries.registration(pass_id)
-        if visit_pass is None or visit_pass.status is not RegistrationStatus.CONFIRMED:
-            return visit_pass is not None
+        if visit_pass is None:
+            return False
+        if visit_pass.status is not RegistrationStatus.CONFIRMED:
+            return True
         keys = await self.vault.keys([visit_pass.payload.key_id])
         try:
             holder = decrypt_payload(
@@ -500,7 +502,9 @@ def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
         for kind, buyer in buyer_notices(fact)
         if kind == notice.kind and buyer.registration == notice.registration
     ]
-    return [] if buyers and fact.registration and payload_for(fact.registration, notice.key_id) else buyers
+    if buyers and fact.registration and payload_for(fact.registration, notice.key_id):
+        return []  # the notice's encryption key belongs to a current holder
+    return buyers
 
 
 def is_named_by_contact(ticket: Ticket) -> bool:

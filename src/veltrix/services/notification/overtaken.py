@@ -58,6 +58,7 @@ def _contradicts(later_kind: str, earlier_kind: str) -> bool:
     if earlier_kind == NoticeKind.MESSAGE:  # its free text may name any time or place
         return later_kind in _EVENT_CHANGE_KINDS or later.ends_participation
     if later.ends_participation or later_kind == NoticeKind.EVENT_CANCELLED:
+        # Only False says that the earlier mail shows valid tickets. None leaves that to the registration.
         return earlier.layout.ended is False
     # A confirmation's tickets stay valid while an addition to the order awaits its payment.
     is_provisional = earlier.status not in (None, RegistrationStatus.CONFIRMED)
@@ -68,4 +69,5 @@ def _has_same_topic(later_kind: str, earlier_kind: str) -> bool:
     topic = spec_of(earlier_kind).topic
     if topic is Topic.SAME_KIND:
         return later_kind == earlier_kind
-    return topic is spec_of(later_kind).topic is Topic.REGISTRATION
+    later_topic = spec_of(later_kind).topic
+    return topic is Topic.REGISTRATION and later_topic is Topic.REGISTRATION

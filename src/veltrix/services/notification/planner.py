@@ -389,6 +389,7 @@ class Planner:
                     self._to_read_from_ledger.add(partition)
                 break
             fact = received.popleft()
+            # A lower number is a repeated fact, which is dropped.
             if seq == after_seq + len(batch) + 1:
                 batch.append(fact)
         if received is not None and not received:
@@ -636,6 +637,8 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
         ]
         for related_id in (registration_id, *transferred_ids):
             for notice, status, *_ in await notices.of_registration(related_id):
+                # A mail about a received ticket names its previous holder. The registration's own mails all
+                # name its contact, and those that do not go to an attendee name the attendees.
                 names_person = notice.kind == NoticeKind.RECEIVED or (
                     related_id == registration_id
                     and (registration.person == person or (as_attendee and notice.recipient not in guests))

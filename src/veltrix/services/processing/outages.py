@@ -55,8 +55,7 @@ class LastOutage:
         return (
             due.hold_number > 0
             and self._ended_ms - self._began_ms >= _OUTAGE_MIN_MS
-            and due.due_ms - self._began_ms >= -_OUTAGE_MIN_MS
-            and due.due_ms <= self._ended_ms + _OUTAGE_AFTERMATH_MS
+            and self._began_ms - _OUTAGE_MIN_MS <= due.due_ms <= self._ended_ms + _OUTAGE_AFTERMATH_MS
             and due.registration not in self.extended
         )
 

@@ -30,7 +30,9 @@ class Preloader:
         self._ledger = ledger
         self._on_loaded = on_loaded
         self._pending = dict.fromkeys(events)
+        """The ids of the events that are yet to be loaded, as an ordered set."""
         self._loading: dict[str, asyncio.Event] = {}
+        """A signal for each event that is being loaded, which is set when the attempt ends."""
         self._task = asyncio.create_task(self._run(), name=f"preloading/{state.partition}")
 
     def stop(self) -> None:

@@ -49,13 +49,15 @@ class ApiDocs:
     def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
         """The operations grouped for display: core topics, then other topics, then deprecated operations."""
         topics = group_operations(self.description)
-        by_name = {operation["id"]: operation for _, operations in topics for operation in operations}
+        # The core and deprecated groups remove their operations from this, which leaves the others.
+        ungrouped = {operation["id"]: operation for _, operations in topics for operation in operations}
         core = [
-            (f"Core: {topic}", [*map(by_name.pop, names.split())]) for topic, names in CORE_TOPICS.items()
+            (f"Core: {topic}", [ungrouped.pop(name) for name in names.split()])
+            for topic, names in CORE_TOPICS.items()
         ]
-        deprecated = [*map(by_name.pop, REPLACEMENTS)]
+        deprecated = [ungrouped.pop(name) for name in REPLACEMENTS]
         others = [
-            (topic, [operation for operation in operations if operation["id"] in by_name])
+            (topic, [operation for operation in operations if operation["id"] in ungrouped])
             for topic, operations in topics
         ]
         return [*core, *others, ("Deprecated", deprecated)]

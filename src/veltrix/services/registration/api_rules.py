@@ -233,7 +233,7 @@ def _with_ignored_fields(write: Operation, read: Operation | None, body_max_byte
         writable = without_read_only(sent, request_type, write.accepts)
         if writable == sent:
             return await write.handler(request)
-        states = []
+        states = []  # the resource before and after the request, as far as it is known
         if read is not None:
             with suppress(Problem):  # a repeated request may have renamed the resource
                 states.append(await _read_resource(read, request))
@@ -242,6 +242,7 @@ def _with_ignored_fields(write: Operation, read: Operation | None, body_max_byte
         if response.status != HTTPStatus.ACCEPTED:
             states.append(response)
         bodies = [msgspec.json.decode(state.body) for state in states]
+        # Some responses wrap the resource in a `registration` field.
         edited = [set(edited_read_only(sent, writable, body.get("registration", body))) for body in bodies]
         if edited and (ignored := sorted(set.intersection(*edited))[:_IGNORED_FIELDS_NAMED_MAX]):
             response.headers.append((b"ignored-fields", ", ".join(ignored).encode()))

@@ -104,7 +104,7 @@ class App:
                 return
             response: Sendable
             method = "other" if operation is None else request.method
-            self._intake.other_requests += is_non_order
+            self._intake.other_requests += is_non_order  # counts the running requests that are not orders
             try:
                 if operation is None:
                     operation = endpoint.implicit_operation(request.method)

@@ -262,6 +262,7 @@ class OpenApiBuilder:
         bodies = (body for operation in self._operations for body in operation.body)
         patched_types = {body.patch_of.__name__ for body in bodies if body.patch_of}
         for name in patched_types:
+            # Search the JSON for the end of a reference such as "#/components/schemas/EventIn".
             if f'/{name}"'.encode() not in msgspec.json.encode([paths, self._components]):
                 del self._components[name]  # nothing refers to this type, only to its patch
         return {
@@ -377,7 +378,7 @@ class OpenApiBuilder:
         by_status: dict[int, list[str]] = defaultdict(list)
         for code in problem_codes(operation):
             by_status[STATUS[code]].append(code)
-            if code == "version_conflict":
+            if code == "version_conflict":  # 412 with If-Match, and 409 without
                 by_status[409].append(code)
         for status, codes in sorted(by_status.items()):
             responses.setdefault(str(status), self._problem_response(status, codes))

@@ -43,9 +43,12 @@ def with_open_enums(description: bytes) -> bytes:
     components = document["components"]["schemas"]
 
     def is_enum(schema: Schema) -> bool:
-        return "enum" in components.get(schema.get("$ref", "").rpartition("/")[2], schema)
+        """Whether the schema lists values, itself or in the component that it refers to."""
+        component_name = schema.get("$ref", "").rpartition("/")[2]
+        return "enum" in components.get(component_name, schema)
 
     def open_up(schema: Schema, title: str) -> None:
+        """Rewrite an enumeration in place as `anyOf: [enumeration, any string]`, also in lists and maps."""
         for variant in schema.get("anyOf", [schema]):
             for keyword, inner_title in (
                 ("items", f"{title}_item"),

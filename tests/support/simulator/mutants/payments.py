@@ -17,7 +17,7 @@ MUTANTS = (
         patches=(
             Patch(
                 "veltrix.features.payments.online.refunds",
-                "        return +owed\n",
+                "        return positive_owed\n",
                 "        return Counter()\n",
             ),
             Patch(_PAYMENTS, "if share.is_inactive and late_minor > 0:", "if False:"),
@@ -38,7 +38,7 @@ MUTANTS = (
             ),
             Patch(
                 "veltrix.features.payments.online.purchases",
-                "                amount_minor = paid_minor - sum(shares_minor.values()) + amount_minor\n",
+                "                amount_minor = paid_minor - other_shares_minor\n",
                 "                amount_minor = record.value.amount_minor\n",
             ),
         ),

@@ -152,13 +152,14 @@ class Litestream:
             for file in self.files.values()
         ]
         compaction_s, snapshot_s = limits.REPLICA_COMPACTION_S, limits.REPLICA_SNAPSHOT_S
+        level_2_compaction_s = snapshot_s / 48
         with tempfile.TemporaryDirectory(prefix="litestream-") as directory:
             settings = {
                 "dbs": databases,
                 "socket": {"enabled": True, "path": f"{directory}/socket"},
-                "levels": [{"interval": f"{interval_s}s"} for interval_s in (compaction_s, snapshot_s / 48)],
+                "levels": [{"interval": f"{compaction_s}s"}, {"interval": f"{level_2_compaction_s}s"}],
                 "l0-retention": f"{4 * compaction_s}s",
-                "l0-retention-check-interval": f"{snapshot_s / 48}s",  # a check costs 2 requests per file
+                "l0-retention-check-interval": f"{level_2_compaction_s}s",  # each costs 2 requests per file
                 "snapshot": {"interval": f"{snapshot_s}s", "retention": _NEVER},
                 "shutdown-sync-timeout": "0s",
                 "logging": {"level": log_level, "stderr": True},

@@ -87,7 +87,8 @@ class Replica:
             return
         # Release 0.9.0 stored no log id. Its replica counts as ours if the local log has a manifest.
         newest = sessions[-1]
-        if newest.log != self.log_id() and (newest.log or not read_manifest(self.files[LOG].path)):
+        is_ours = newest.log == self.log_id() or (not newest.log and read_manifest(self.files[LOG].path))
+        if not is_ours:
             raise Mismatch("replica.url has a replica of other data; choose an empty destination")
         if newest <= claim.session:
             return

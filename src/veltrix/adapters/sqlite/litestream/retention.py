@@ -68,7 +68,7 @@ def _expire_database_files(litestream: Litestream, cutoff_s: float) -> None:
         snapshot = max(old_snapshots)
         for upload in uploads - {snapshot}:
             ends_earlier = upload.last_txid < snapshot.last_txid
-            is_merged_up_to_snapshot = upload.last_txid == snapshot.last_txid and upload.level
+            is_merged_up_to_snapshot = upload.last_txid == snapshot.last_txid and upload.level > 0
             if ends_earlier or is_merged_up_to_snapshot:
                 database.storage.remove(database.path_of(upload))
 

@@ -81,7 +81,8 @@ def align_notices(directory: Path, *, is_outdated: bool) -> None:
     actions = query_file(
         directory / "outreach.db", OutreachFile.kind, "orders", "SELECT max(seq) FROM orders"
     )
-    last_action_seq = (actions and actions[0][0]) or 0
+    max_action_seq = actions[0][0] if actions else None
+    last_action_seq = max_action_seq or 0
     heads_query = "SELECT partition, next_seq - 1 FROM partitions"
     last_seqs = dict(query_file(directory / "ledger.db", schema.KIND, "partitions", heads_query))
     # Notices of admin actions use pseudo-partitions, and are numbered by their action. An action that resends

@@ -87,4 +87,6 @@ def is_log_outdated(directory: Path) -> bool:
 def _valid_stamps(directory: Path) -> range:
     """Return the stamps that the other files may have: the log's, or the old and new one during an update."""
     number = stamp_of(directory / "log.db").number
-    return range(number - number % 2, number + number % 2 + 1)
+    is_updating = number % 2 == 1
+    oldest, newest = (number - 1, number + 1) if is_updating else (number, number)
+    return range(oldest, newest + 1)

@@ -388,9 +388,8 @@ def _add_refundable(
     def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
         """Post the amounts to `pot`. No ticket takes more than its entry in `limits` or in `assignable`."""
         for payment, amount_minor in amounts.items():
-            for number, part_minor in take_in_order(
-                amount_minor, [*(limits & assignable).items(), (0, amount_minor)]
-            ):
+            lower_limits = limits & assignable  # `&` takes the minimum for each ticket
+            for number, part_minor in take_in_order(amount_minor, [*lower_limits.items(), (0, amount_minor)]):
                 books.post(Position(payment, pot, number, order), part_minor)
                 limits[number] -= part_minor
                 assignable[number] -= part_minor

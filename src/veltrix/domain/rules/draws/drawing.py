@@ -156,6 +156,7 @@ def reveal_draw(context: Context, body: RevealDraw) -> StepResult:
     if progress.awaited_round is not None and not _SIGNATURE.fullmatch(body.signature or ""):
         return refused(Refusal.INVALID_CHANGE, f"the signature of round {progress.round} is missing")
     revealed = replace(progress, secret=body.secret, signature=body.signature, revealed_ms=context.now_ms)
+    # A draw that proves its winners (`pools`) counts as published at the latest when it is revealed.
     if progress.pools and progress.published_ms is UNSET:
         revealed = replace(revealed, published_ms=context.now_ms)
     return _record_progress(context, FactKind.DRAW_REVEALED, revealed)

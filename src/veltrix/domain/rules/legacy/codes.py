@@ -20,13 +20,13 @@ _BITS_PER_COUNTER: Final = 48
 
 def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     """The code with this name, if the event has it."""
-    key, slash, number = name.partition("/")
+    batch_key, slash, number = name.partition("/")
     if not slash:
         return spec.access_code(name)
     for batch in spec.code_batches:
-        if batch.batch == key:
-            known = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
-            if not known or int(number) >= batch.count or str(int(number)) != number:
+        if batch.batch == batch_key:
+            is_well_formed = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
+            if not is_well_formed or int(number) >= batch.count or str(int(number)) != number:
                 return None
             return replace(batch.effect, hash=name, uses=1)
     return None
@@ -55,8 +55,9 @@ def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
 
 def times_used(uses: Mapping[str, int], name: str) -> int:
     """How often a code was used, for active registrations or tickets."""
-    key, slash, number = name.partition("/")
+    batch_key, slash, number = name.partition("/")
     if not slash:
         return uses.get(name, 0)
-    word, bit = divmod(int(number), _BITS_PER_COUNTER)
-    return uses.get(f"{key}/{word}", 0) >> bit & 1
+    counter_index, bit = divmod(int(number), _BITS_PER_COUNTER)
+    # Each code of a batch has one bit, which is set once the code is used.
+    return uses.get(f"{batch_key}/{counter_index}", 0) >> bit & 1

@@ -320,13 +320,15 @@ def _check_rules(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_addons(spec: EventSpec) -> Iterator[Fault]:
-    tickets = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None}
-    if spec.ticket_types and not tickets:
+    admission_type_keys = {
+        ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None
+    }
+    if spec.ticket_types and not admission_type_keys:
         yield Fault("categories", "only_addons")
     for ticket_type in spec.ticket_types:
         name = f"categories.{ticket_type.key}"
         for key in ticket_type.addon_to or ():
-            if key not in tickets:
+            if key not in admission_type_keys:
                 yield Fault(f"{name}.addon_to", "addon_without_ticket", {"given": key})
         if ticket_type.group is not None:
             if ticket_type.addon_to is None:
@@ -334,7 +336,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
             if not _KEY.fullmatch(ticket_type.group):
                 yield Fault(f"{name}.group", "key_characters", {"given": ticket_type.group})
         if ticket_type.after is not None and (
-            ticket_type.after == ticket_type.key or ticket_type.after not in tickets
+            ticket_type.after == ticket_type.key or ticket_type.after not in admission_type_keys
         ):
             yield Fault(f"{name}.after", "no_ticket_before", {"given": ticket_type.after})
         if not 0 <= ticket_type.tax_bp <= 10_000:
@@ -364,22 +366,24 @@ def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
 
 def _check_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
     """Parts with a tax rate of their own cost no more than the ticket."""
-    parts, most, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
-    if len(parts) > most:
-        yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": most})
+    parts, left_minor = ticket_type.tax_parts, ticket_type.price_minor
+    if len(parts) > limits.TAX_PARTS_MAX:
+        yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": limits.TAX_PARTS_MAX})
     for index, part in enumerate(parts):
-        at = f"{name}.tax_parts.{index}"
-        yield from _check_text(f"{at}.title", part.title, limits.TEXT_MAX_CHARS)
+        part_field = f"{name}.tax_parts.{index}"
+        yield from _check_text(f"{part_field}.title", part.title, limits.TEXT_MAX_CHARS)
         if not 0 <= part.price_minor <= left_minor:
             yield Fault(
-                f"{at}.amount_minor", "outside_zero_to", {"given": part.price_minor, "most": left_minor}
+                f"{part_field}.amount_minor",
+                "outside_zero_to",
+                {"given": part.price_minor, "most": left_minor},
             )
         left_minor -= max(0, part.price_minor)
         if not 0 <= part.rate_bp <= 10_000:
-            yield Fault(f"{at}.rate_bp", "tax_rate", {"given": part.rate_bp})
-    worth_minor, most = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
-    if worth_minor is not None and not 0 <= worth_minor <= most:
-        yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": most})
+            yield Fault(f"{part_field}.rate_bp", "tax_rate", {"given": part.rate_bp})
+    worth_minor, max_worth_minor = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
+    if worth_minor is not None and not 0 <= worth_minor <= max_worth_minor:
+        yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": max_worth_minor})
 
 
 def _check_codes(spec: EventSpec) -> Iterator[Fault]:
@@ -461,9 +465,9 @@ def _check_programme(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_payment(spec: EventSpec) -> Iterator[Fault]:
-    wrong = check_steps(spec)
-    if wrong is not None:
-        yield Fault("refund_steps", wrong, {"most": limits.REFUND_STEPS_MAX})
+    fault_code = check_steps(spec)
+    if fault_code is not None:
+        yield Fault("refund_steps", fault_code, {"most": limits.REFUND_STEPS_MAX})
     if spec.payment is None:
         return
     if spec.holds is not None:

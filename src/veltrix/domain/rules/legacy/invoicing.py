@@ -98,6 +98,7 @@ def invoice_lines(
     """
     ticket_lines, valid_invoice = list[InvoiceLine](), open_invoice(registration)
     takes_place = event.status is not EventStatus.CANCELLED
+    # Whether even a partial payment stays invoiced, as a fee, because the event is cancelled.
     in_part = rules_version >= KEPT_IN_PART and not takes_place
     for ticket in registration.items:
         if ticket.passed_on is True and valid_invoice is not None:
@@ -109,24 +110,26 @@ def invoice_lines(
     for ticket, price_minor in _charged(registration, takes_place=takes_place, in_part=in_part):
         is_fee = not ticket.has_place or registration.status not in SEATED or in_part
         undecided = is_fee and ticket.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
-        worthless = is_fee and rules_version >= KEPT_IS_WORTHLESS
+        has_no_donor_benefit = is_fee and rules_version >= KEPT_IS_WORTHLESS
         for line in _parts(event.spec, ticket, price_minor, language):
-            worth_minor = 0 if worthless and line.worth_minor else line.worth_minor
+            worth_minor = 0 if has_no_donor_benefit and line.worth_minor else line.worth_minor
             ticket_lines.append(
                 replace(line, worth_minor=worth_minor, kept=is_fee or UNSET, undecided=undecided or UNSET)
             )
-    lines: dict[InvoiceLine, list[int]] = {}
+    # Merge the lines that differ only in their ticket.
+    ticket_numbers_by_line: dict[InvoiceLine, list[int]] = {}
     for line in ticket_lines:
-        lines.setdefault(replace(line, ticket_numbers=()), []).extend(line.ticket_numbers)
+        ticket_numbers_by_line.setdefault(replace(line, ticket_numbers=()), []).extend(line.ticket_numbers)
     return tuple(
-        replace(line, ticket_numbers=tuple(sorted(ticket_numbers))) for line, ticket_numbers in lines.items()
+        replace(line, ticket_numbers=tuple(sorted(ticket_numbers)))
+        for line, ticket_numbers in ticket_numbers_by_line.items()
     )
 
 
 def _charged(registration: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Ticket, int]]:
     """The tickets that cost something or are free, each with what is charged for it.
 
-    Of places that were given back, that is what is kept. While nobody has decided that, see `_undecided`.
+    A cancelled ticket is charged its fee. `_undecided` handles the tickets whose fee is not decided yet.
     """
     if registration.status is RegistrationStatus.WAITLISTED:
         return []
@@ -147,7 +150,7 @@ def _charged(registration: Registration, *, takes_place: bool, in_part: bool) ->
 
 
 def _undecided(
-    registration: Registration, lost: Sequence[Ticket], others_minor: int, *, in_part: bool
+    registration: Registration, lost: Sequence[Ticket], other_charges_minor: int, *, in_part: bool
 ) -> dict[int, int]:
     """Return the charge by ticket number for `lost` tickets whose refund is undecided.
 
@@ -157,21 +160,21 @@ def _undecided(
     invoice = open_invoice(registration)
     if invoice is None or registration.payment is UNSET:
         return {}
-    sold: dict[int, int] = {}
+    charges: dict[int, int] = {}
     for ticket in reversed(lost):
         if ticket.addon is UNSET or ticket.addon.status is AddOnStatus.GIVEN:
             lines = [line for line in invoice.lines if ticket.number in line.ticket_numbers]
-            sold[ticket.number] = sum(
+            charges[ticket.number] = sum(
                 line.price_minor for line in lines if line.ticket_type == ticket.ticket_type
             )
-    left_minor = registration.payment.paid_minor - others_minor
+    left_minor = registration.payment.paid_minor - other_charges_minor
     returned_minor = sum(each.amount_minor for each in registration.payment.returned or ())
-    if not in_part and left_minor + returned_minor < sum(sold.values()):
+    if not in_part and left_minor + returned_minor < sum(charges.values()):
         return {}
-    for number, sold_minor in sold.items():
-        sold[number] = max(0, min(left_minor, sold_minor))
-        left_minor -= sold[number]
-    return {number: sold_minor for number, sold_minor in sold.items() if sold_minor}
+    for number, charge_minor in charges.items():
+        charges[number] = max(0, min(left_minor, charge_minor))
+        left_minor -= charges[number]
+    return {number: charge_minor for number, charge_minor in charges.items() if charge_minor}
 
 
 def _parts(spec: EventSpec, ticket: Ticket, price_minor: int, language: str) -> list[InvoiceLine]:
@@ -208,15 +211,17 @@ def _parts(spec: EventSpec, ticket: Ticket, price_minor: int, language: str) -> 
 
 def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
-    usual_minor = ticket_type.price_minor
+    list_minor = ticket_type.price_minor
     prices: list[int] = []
-    sum_minor = before_minor = 0
+    list_total_minor = previous_total_minor = 0
     for part in ticket_type.tax_parts:
-        sum_minor += part.price_minor
+        list_total_minor += part.price_minor
         # Scale the running total and round half up, so that rounding errors do not accumulate.
-        upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
-        prices.append(upto_minor - before_minor)
-        before_minor = upto_minor
+        scaled_total_minor = (
+            (2 * price_minor * list_total_minor + list_minor) // (2 * list_minor) if list_minor else 0
+        )
+        prices.append(scaled_total_minor - previous_total_minor)
+        previous_total_minor = scaled_total_minor
     return prices
 
 

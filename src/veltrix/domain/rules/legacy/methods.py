@@ -75,8 +75,10 @@ def passed_on(payment: Payment, paid_minor: int, money: tuple[Money, ...]) -> Pa
 
 
 def returns_by_transfer(payment: Payment, source: MoneySource) -> bool:
-    ordered_so = payment.method is PaymentMethod.TRANSFER and source is not MoneySource.PROVIDER
-    return source is MoneySource.TRANSFER or ordered_so
+    is_offline_money_of_transfer_order = (
+        payment.method is PaymentMethod.TRANSFER and source is not MoneySource.PROVIDER
+    )
+    return source is MoneySource.TRANSFER or is_offline_money_of_transfer_order
 
 
 def invoice_total_minor(invoice: Invoice) -> int:
@@ -121,6 +123,6 @@ def remind_ms(event: Event) -> int | None:
     if event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return None
     reminders = limits.REMINDERS_DEFAULT_H if event.spec.reminders is None else event.spec.reminders
-    done_ms = -1 if event.reminded_ms is None else event.reminded_ms
+    last_reminded_ms = -1 if event.reminded_ms is None else event.reminded_ms
     times_ms = (event.spec.planned_start_ms() - hours * _HOUR_MS for hours in reminders)
-    return min((at_ms for at_ms in times_ms if at_ms > done_ms), default=None)
+    return min((at_ms for at_ms in times_ms if at_ms > last_reminded_ms), default=None)

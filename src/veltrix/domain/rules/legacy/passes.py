@@ -40,12 +40,12 @@ def terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
 
 def passes_of(spec: EventSpec, registration: Registration) -> list[PassTerms]:
     """The passes that a registration bought, also if it does not have them any more."""
-    everything = (
+    items = (
         registration.items
         if registration.status is RegistrationStatus.CANCELLED
         else registration.active_tickets()
     )
-    return [terms for ticket in everything if (terms := terms_of(spec, ticket)) is not None]
+    return [terms for ticket in items if (terms := terms_of(spec, ticket)) is not None]
 
 
 def state_of(registration: Registration) -> Pass:
@@ -70,17 +70,18 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
         return state.until_ms
     months = max((each.months for each in passes_of(spec, registration)), default=0)
     bought = _day(registration.decided_ms, spec.time_zone)
-    year, month = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
-    day = min(bought.day, monthrange(year, month + 1)[1])
-    return _end_ms(date(year, month + 1, day), spec.time_zone)
+    year, month_index = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
+    month = month_index + 1
+    _, days_in_month = monthrange(year, month)
+    return _end_ms(date(year, month, min(bought.day, days_in_month)), spec.time_zone)
 
 
 def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
     """Return the local start and end of the service period: the event, or the validity of a pass."""
     if not passes_of(spec, registration):
         return spec.starts_local, spec.ends_local
-    days = (registration.decided_ms, valid_until_ms(spec, registration) - 1)
-    first, last = (_day(at_ms, spec.time_zone).isoformat() for at_ms in days)
+    period_ms = (registration.decided_ms, valid_until_ms(spec, registration) - 1)
+    first, last = (_day(at_ms, spec.time_zone).isoformat() for at_ms in period_ms)
     return first, last
 
 

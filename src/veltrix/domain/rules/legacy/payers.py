@@ -78,7 +78,7 @@ def without_parts(payment: Payment, parts: Iterable[Money]) -> tuple[Payment, li
 
 def with_payer(registration: Registration, arrived: Money) -> tuple[Ticket, ...]:
     """Return the tickets with `arrived` added to the `paid_by` of the unpaid ones, held add-ons last."""
-    before = registration.payment if registration.payment is not UNSET else None
+    earlier_payment = registration.payment if registration.payment is not UNSET else None
     tickets = list(registration.items)
     payable_indexes = [
         index for index, ticket in enumerate(tickets) if ticket.has_place and ticket.kept_minor is UNSET
@@ -87,14 +87,14 @@ def with_payer(registration: Registration, arrived: Money) -> tuple[Ticket, ...]
     payers_by_index: dict[int, list[Money]] = {index: [] for index in payable_indexes}
     # Earlier money that is assigned to no ticket, such as that of a cancelled one. It is used up first.
     unassigned_minor = 0
-    if before is not None:
-        purse = _Purse(before)
+    if earlier_payment is not None:
+        purse = _Purse(earlier_payment)
         for ticket in tickets:
             purse.take(_retained_shares(ticket, ticket.kept_minor or 0))
         payers_by_index = {index: purse.take(paid_for(tickets[index])) for index in payable_indexes}
         unassigned_minor = max(
             0,
-            before.paid_minor
+            earlier_payment.paid_minor
             - methods.kept_minor(registration)
             - sum(map(sum_minor, payers_by_index.values())),
         )
@@ -105,10 +105,10 @@ def with_payer(registration: Registration, arrived: Money) -> tuple[Ticket, ...]
         unassigned_minor = max(0, unassigned_minor - unpaid_minor)
         left_minor -= assigned_minor
         paid_by = (*parts, replace(arrived, amount_minor=assigned_minor))
-        named = tuple(
+        payer_shares = tuple(
             Money(each.source, each.amount_minor, each.reference) for each in paid_by if each.amount_minor
         )
-        tickets[index] = replace(tickets[index], paid_by=named or UNSET)
+        tickets[index] = replace(tickets[index], paid_by=payer_shares or UNSET)
     return tuple(tickets)
 
 
@@ -155,6 +155,7 @@ def shares(registration: Registration, costs: Sequence[int]) -> tuple[Money, ...
 
     def refund_order(each: Money) -> tuple[bool, bool, bool]:
         by_transfer = methods.returns_by_transfer(payment, each.source)
+        # False sorts first: online money, then money not returned by transfer, then the giver's money.
         return each.source is not MoneySource.PROVIDER, by_transfer, not (refunds_a_ticket and each.of_giver)
 
     newest_first = reversed(purse.left)

@@ -28,9 +28,9 @@ _HOUR_MS: Final = 3_600_000
 _FULL_PERCENT: Final = 100
 PROMISES_KEPT: Final = 8
 """The first rules version in which the organizer cannot retain a promised refund."""
-_COINS: Final = {"MGA": 100}
-_COIN_OF_THOUSANDTHS: Final = 10
-"""Payment providers move no smaller amounts of currencies with three digits, nor parts of an ariary."""
+# A "coin" is the smallest amount that payment providers move, in minor units. It is usually 1.
+_COIN_BY_CURRENCY: Final = {"MGA": 100}
+_THREE_DIGIT_CURRENCY_COIN: Final = 10
 
 
 def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
@@ -68,10 +68,10 @@ def percent_back(spec: EventSpec, registration: Registration, now_ms: int) -> in
     """
     if may_return_moved(spec, registration, now_ms):
         return _FULL_PERCENT
-    present = percent_of(_promised_now_to(spec, registration), now_ms)
+    current_percent = percent_of(_promised_now_to(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
-        return _FULL_PERCENT if present == _FULL_PERCENT else None
-    return max(present, percent_of(registration.payment.promised, now_ms))
+        return _FULL_PERCENT if current_percent == _FULL_PERCENT else None
+    return max(current_percent, percent_of(registration.payment.promised, now_ms))
 
 
 def may_return_moved(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -126,15 +126,17 @@ def set_promised(
     percent = percent_back(spec, before, now_ms)
     if not percent or before.payment is UNSET or not before.payment.paid_minor:
         return
-    used = {ticket.number for ticket in before.items if ticket.checked_in_ms is not None}
+    checked_in_numbers = {ticket.number for ticket in before.items if ticket.checked_in_ms is not None}
     tickets = list(after.items)
     for index, item in enumerate(tickets):
-        ticket = item.number if item.addon is UNSET else item.addon.ticket
-        if item.number not in numbers or ticket in used or not _is_undecided(item):
+        admission_number = item.number if item.addon is UNSET else item.addon.ticket
+        if item.number not in numbers or admission_number in checked_in_numbers or not _is_undecided(item):
             continue
-        minor = refund_minor(item.price_minor, percent, item.currency)
+        promised_minor = refund_minor(item.price_minor, percent, item.currency)
         tickets[index] = (
-            replace(item, kept_minor=0) if minor == item.price_minor else replace(item, promised_minor=minor)
+            replace(item, kept_minor=0)
+            if promised_minor == item.price_minor
+            else replace(item, promised_minor=promised_minor)
         )
     after.items = tuple(tickets)
 
@@ -177,17 +179,19 @@ def with_rest_kept(
     tickets = list(registration.items)
     paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
     left_minor = max(0, paid_minor - methods.total_minor(registration))
-    is_gone = _has_ended(registration, late=late)
+    has_ended = _has_ended(registration, late=late)
     for index in range(len(tickets) - 1, -1, -1):
         ticket = tickets[index]
-        if left_minor and (is_gone or not ticket.active) and _is_undecided(ticket):
-            back_minor = 0
+        if left_minor and (has_ended or not ticket.active) and _is_undecided(ticket):
+            refunded_minor = 0
             if promised is not None:
-                own = ticket.promised_minor
-                back_minor = (
-                    refund_minor(ticket.price_minor, promised, ticket.currency) if own is UNSET else own
+                ticket_promise_minor = ticket.promised_minor
+                refunded_minor = (
+                    refund_minor(ticket.price_minor, promised, ticket.currency)
+                    if ticket_promise_minor is UNSET
+                    else ticket_promise_minor
                 )
-            kept_minor = min(left_minor, ticket.price_minor - back_minor)
+            kept_minor = min(left_minor, ticket.price_minor - refunded_minor)
             tickets[index] = replace(ticket, kept_minor=kept_minor)
             left_minor -= kept_minor
     return tuple(tickets)
@@ -238,13 +242,16 @@ def refund_minor(price_minor: int, percent: int, currency: str) -> int:
 
 def coin_minor(currency: str) -> int:
     """The smallest amount that payment providers move, in minor units."""
-    return _COIN_OF_THOUSANDTHS if MINOR_DIGITS.get(currency) == 3 else _COINS.get(currency, 1)
+    return (
+        _THREE_DIGIT_CURRENCY_COIN if MINOR_DIGITS.get(currency) == 3 else _COIN_BY_CURRENCY.get(currency, 1)
+    )
 
 
 def part_minor(price_minor: int, some: int, of: int, currency: str) -> int:
     """Return the fraction `some / of` of a price, rounded up to an amount that providers can move."""
     coin = coin_minor(currency)
-    return min(price_minor, -(-price_minor * some // (of * coin)) * coin)
+    coins = -(-price_minor * some // (of * coin))  # division that rounds up
+    return min(price_minor, coins * coin)
 
 
 def check_steps(spec: EventSpec) -> str | None:

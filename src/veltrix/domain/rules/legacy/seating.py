@@ -223,9 +223,10 @@ def promotions(
     free = event.free_seats()
     lines = {need: iter(line) for need, line in event.waiting.lines()}
     heads = {need: next(line) for need, line in lines.items()}
+    # Since `TICKETING`, an earlier party is ahead only if a shared pool has too few seats for it.
     free_if_checked = free if rules_version >= TICKETING else None
     facts: list[Fact] = []
-    latest: dict[str, Registration] = {}
+    updated: dict[str, Registration] = {}
     while len(facts) < most:
         fitting = [need for need in fitting if need in heads and has_room(free, need)]
         candidates = [
@@ -239,20 +240,20 @@ def promotions(
         skipped = _skipped(_parties_ahead(heads, need, arrival, free_if_checked), free)
         for pool, count in need:
             free[pool] -= count
-        following = next(lines[need], None)
-        if following is None:
+        next_head = next(lines[need], None)
+        if next_head is None:
             del heads[need]
         else:
-            heads[need] = following
-        registration, addon = split_key(waitlist_key)
-        waiting = latest.get(registration) or event.registrations[registration]
+            heads[need] = next_head
+        registration_id, addon = split_key(waitlist_key)
+        waiting = updated.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
         kind = FactKind.REGISTRATION_PROMOTED
         if addon is None:
             after = seated(event, waiting, log_time_ms, rules_version)
         else:
             kind = FactKind.ADDON_PROMOTED
-            after = latest[registration] = _with_addon(event, waiting, addon, log_time_ms, rules_version)
+            after = updated[registration_id] = _with_addon(event, waiting, addon, log_time_ms, rules_version)
         facts.append(
             Fact(kind, event.event.id, event.event.organizer, after, ticket_number=addon, skipped=skipped)
         )
@@ -283,8 +284,8 @@ def _parties_ahead(
 
 
 def _skipped(ahead: list[tuple[int, str, PoolDemand]], free: dict[str, int]) -> tuple[Skipped, ...]:
-    passed: list[Skipped] = []
-    for _, registration, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
+    skipped: list[Skipped] = []
+    for _, waitlist_key, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
         pool, count = next((pool, count) for pool, count in need if free[pool] < count)
-        passed.append(Skipped(split_key(registration)[0], pool, count, free[pool]))
-    return tuple(passed)
+        skipped.append(Skipped(split_key(waitlist_key)[0], pool, count, free[pool]))
+    return tuple(skipped)

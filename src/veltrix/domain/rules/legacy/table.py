@@ -39,8 +39,11 @@ def _rule_set(version: int, event_steps: Steps, other_steps: Steps) -> RuleSet:
         if after.invoices is not UNSET or after.invoice_wish is not UNSET:
             invoices.correct_invoice(event, fact, now_ms, version)
 
-    in_rounds = version >= seating.TICKETING
-    return RuleSet(event_steps | other_steps, promotions, complete_fact, limits, in_rounds)
+    # A promoted order's add-ons join the waitlist, which may need another round of promotions.
+    has_addons = version >= seating.TICKETING
+    return RuleSet(
+        event_steps | other_steps, promotions, complete_fact, limits, promotes_in_rounds=has_addons
+    )
 
 
 LEGACY_RULES: Final = {

@@ -157,6 +157,7 @@ class AttendanceReader:
         elif payment is Meaning.PAID:
             attendance.arrangement = Arrangement.PAID_ELSEWHERE
             amounts = (cells.get(name, "") for name in ("paid", "price"))
+            # A cell "1" means "yes", and is no amount.
             attendance.amount_text = next((text for text in amounts if text != "1" and amount_in(text)), "")
             price = amount_in(cells.get("price", "")) if attendance.ticket_count == 1 else None
             attendance.full_amount = max(Decimal(), _amount_paid(cells) or price or Decimal())
@@ -205,12 +206,13 @@ class AttendanceReader:
             return "status"
         for name, text in cells.items():
             if name == "cancelled" or name.startswith(EXTRA_CANCELLATION_PREFIX):
-                is_empty = self.meaning(text) in (Meaning.BLANK, Meaning.NO, Meaning.ATTENDING)
-                if not is_empty and amount_in(text) != 0:
+                may_be_cancelled = self.meaning(text) not in (Meaning.BLANK, Meaning.NO, Meaning.ATTENDING)
+                if may_be_cancelled and amount_in(text) != 0:
                     return name
         return "paid" if self.meaning(cells.get("paid", "")) is Meaning.ENDED else ""
 
     def _count_tickets(self, cells: Mapping[str, str], attendance: Attendance) -> None:
+        # The defaults describe somebody who comes alone.
         counts = {"quantity": 1, "guests": 0}
         for name, count_if_alone in list(counts.items()):
             if text := cells.get(name):

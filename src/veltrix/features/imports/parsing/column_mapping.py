@@ -190,10 +190,13 @@ class HeadingMatcher:
                 if key := next((key for key in candidates if key in keys), None):
                     fields = [None if other == name else other for other in fields]
                     fields[keys.index(key)] = name
+            # Keep only the first column of each field.
             fields = [None if name in fields[:index] else name for index, name in enumerate(fields)]
         for name, candidates in ordinary_layout().columns.items():
+            # With an empty list of headings, a product's layout switches the field off.
             if layout.columns.get(name) == [] or (name in PLACE_FIELDS and name not in self._place_fields):
                 continue
+            # The unmapped columns by heading. Reversing makes the leftmost of equal headings win.
             unused = {key: index for index, key in reversed(list(enumerate(keys))) if fields[index] is None}
             if name not in fields and (key := next((key for key in candidates if key in unused), None)):
                 fields[unused[key]] = name
@@ -251,6 +254,7 @@ class HeadingMatcher:
             elif (
                 most_match(self.is_name, cells) and self.field(text) is None and topic_of(text) is Topic.NAME
             ):
+                # Any other heading about names ranks with the last attendee heading, before the guests.
                 ranks[index] = (False, len(_ATTENDEE_HEADINGS) - 1)
         return min(ranks, key=ranks.__getitem__, default=None)
 
@@ -386,6 +390,7 @@ def guess_fields(
             if fields[index] is None:
                 name = field_by_cells(text, filled_cells(rows, index))
                 fields[index] = None if name in fields else name
+    # Beside a column of last names, a "name" column may be redundant, or hold the first names.
     if "last" in fields and "name" in fields:
         index = fields.index("name")
         if is_free_form and standard_field_of(header_row[index]) is None and "first" in fields:

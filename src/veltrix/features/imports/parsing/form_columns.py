@@ -18,9 +18,9 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
     """Guess a column's field from its heading and non-empty cells, or return None."""
     if not cells or has_cue("other_subject", heading):
         return None
-    words = ordinary_layout().meanings()
+    meaning_by_word = ordinary_layout().meanings()
     topics = topics_in(heading)
-    meanings = {cell: status_meaning(cell, words) for cell in set(cells)}
+    meanings = {cell: status_meaning(cell, meaning_by_word) for cell in set(cells)}
     are_statuses = most_match(meanings.get, cells)
     seen_meanings = set(meanings.values())
     if has_cue("payment", heading):
@@ -28,6 +28,7 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
             most_match(amount_in, cells) or (are_statuses and not has_cue("deposit", heading))
         )
         return "paid" if is_received or Meaning.PAID in seen_meanings else None
+    # Reduce answers such as "3 people" to "3". A cell without a count becomes "None", which is no count.
     if are_counts([str(count_in(cell)) for cell in cells]):
         return _count_field(heading, topics)
     if has_cue("companions", heading):

@@ -78,7 +78,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
         if overview.rows > options.rows_max:
             raise UnreadableFile(ReaderFault("", "too_many", {"most": options.rows_max}))
         width = min(max(map(len, [rows[header_index], *data_rows])), limits.SPREADSHEET_COLUMNS_MAX)
-        heading = [*rows[header_index], *[""] * width][:width]
+        heading = [*rows[header_index], *[""] * width][:width]  # padded or cut to `width`
         fields = guess_fields(matcher, heading, data_rows[: limits.IMPORT_GUESS_ROWS])
         layout = recognize_layout(heading)  # which ticket shop's export this is, if any
         options.guess = Guess.CELLS  # detect columns by their contents as well as their headings
@@ -105,7 +105,7 @@ def describe_column(heading: list[str], rows: list[list[str]], index: int, field
     """Describe a column with sample values, so that the organizer can choose its field."""
     cells = (row[index].strip()[:_SAMPLE_CHARS] for row in rows if index < len(row))
     samples = list(islice(filter(None, cells), _SAMPLES_PER_COLUMN))
-    return SeenColumn(column_letters(index), "".join(heading[index : index + 1]).strip(), samples, field)
+    return SeenColumn(column_letters(index), cell_at(heading, index), samples, field)
 
 
 def _unknown_tickets(

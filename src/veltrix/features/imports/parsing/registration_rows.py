@@ -184,6 +184,7 @@ class RowConverter:
         be exceeded, or the rows change between paid and unpaid. A skipped row forms its own group.
         """
         groups: list[list[ListRow]] = []
+        # The latest group of each order and buyer, with its number of tickets.
         orders: dict[object, tuple[list[ListRow], int]] = {}
         for number, row in rows:
             cells = self._cells(row)
@@ -251,6 +252,7 @@ class RowConverter:
             row_answers, ticket_answers = self._parse_answers(cells, result)
             answers = row_answers | answers
             for index, key in enumerate(type_keys * attendance.ticket_count):
+                # If a row has a quantity, only its first set of tickets is for the named person.
                 attendee = _attendee(person, contact) if index < len(type_keys) else None
                 item_cells = ticket_cells(cells, index, len(type_keys) * attendance.ticket_count)
                 self._add_ticket(tickets, key, ticket_answers, attendee, item_cells, result)
@@ -267,6 +269,7 @@ class RowConverter:
             # An ordinary list may repeat an order's total in each of its rows.
             result.amount_paid = sum((row.attendance.full_amount for row in rows), Decimal())
         notes = {ORDER_KEY: rows[0].cells.get("order", ""), AMOUNT_KEY: " + ".join(amounts)}
+        # Merge the rows' cells. For each field, the first row with a value wins.
         cells = {f"metadata.{key}": text[:_NOTE_CHARS] for key, text in notes.items()}
         for row in reversed(rows):
             cells |= {name: text for name, text in row.cells.items() if text}
@@ -497,6 +500,7 @@ def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:
     email = buyer.email or next((person.email for person in attendees if person.email), "")
     if buyer.name and (buyer.email or not any(person.name and person.email for person in attendees)):
         return _Person(buyer.name, email)
+    # Prefer the attendee with that address, and then attendees without an address.
     candidates = sorted(
         attendees, key=lambda person: (person.email.casefold() != email.casefold(), bool(person.email))
     )

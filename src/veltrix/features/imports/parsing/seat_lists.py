@@ -201,30 +201,32 @@ class SeatSheet:
         section = ""
         titles = dict[int, str]()
         for number, cells in self._lines.items():
-            first, *others = (index for index, cell in enumerate(cells) if cell)
-            name = row_name(cells[first])
+            name_column, *seat_candidates = (index for index, cell in enumerate(cells) if cell)
+            name = row_name(cells[name_column])
             # A line such as "A1 A2 A3" has no cell for the row name: its first cell is a seat too.
-            if others:
+            if seat_candidates:
                 row_letters, _ = split_label(name)
-                next_row_letters, _ = split_label(cells[others[0]])
+                next_row_letters, _ = split_label(cells[seat_candidates[0]])
                 if row_letters and row_letters == next_row_letters:
                     name = row_letters
-                    others = [first, *others]
+                    seat_candidates = [name_column, *seat_candidates]
             labels = [split_label(cell, name)[1] or AISLE for cell in cells]
-            seat_columns = [index for index in others if labels[index][0].isdecimal()]
-            numbers_columns = first > 0 and cells[first : first + 2] == ["1", "2"] and not rows
-            is_column_header = fields_of([name]) == ["row"] or numbers_columns
+            seat_columns = [index for index in seat_candidates if labels[index][0].isdecimal()]
+            is_column_numbering = (
+                name_column > 0 and cells[name_column : name_column + 2] == ["1", "2"] and not rows
+            )
+            is_column_header = fields_of([name]) == ["row"] or is_column_numbering
             if seat_columns and not (is_column_header or TOTAL.match(name)):
                 seats = [
                     FileSeat(text, line=number) for text in labels[seat_columns[0] : seat_columns[-1] + 1]
                 ]
                 rows.append(FileRow(section, name, seats))
                 self._mark_unused(number, range(seat_columns[0], seat_columns[-1] + 1))
-                self.unused.pop(f"{column_letters(first)}{number}", None)
-            elif others:
+                self.unused.pop(f"{column_letters(name_column)}{number}", None)
+            elif seat_candidates:
                 self._mark_unused(number)
             else:
-                section = titles[number] = cells[first]
+                section = titles[number] = cells[name_column]
         if not rows:
             return []
         sections = {row.section for row in rows}
@@ -272,11 +274,11 @@ def _parse_list(entries: _Entries) -> list[FileRow]:
     sections: dict[str, dict[str, list[FileSeat]]] = defaultdict(lambda: defaultdict(list))
     seats_so_far: Counter[tuple[str, str]] = Counter()
     row_count = len({(entry["section"], entry["row"]) for entry in entries.values()})
-    has_prefixes = len(entries) > row_count and all(
+    all_seats_have_row_prefix = len(entries) > row_count and all(
         entry["seat"].startswith(_prefix(entry)) for entry in entries.values()
     )
     for (number, entry), area in zip(entries.items(), _areas(entries), strict=True):
-        text = entry["seat"].removeprefix(_prefix(entry) if has_prefixes else "")
+        text = entry["seat"].removeprefix(_prefix(entry) if all_seats_have_row_prefix else "")
         row, text = split_label(f"{text}-{entry['last']}" if entry["last"] else text, entry["row"])
         if not row:
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)

@@ -24,6 +24,8 @@ def possible_amounts(shares: Iterable[PaymentLine]) -> set[int]:
             runs.append([])
         runs[-1].append(share.held_minor)
         last_ms = share.payment.at_ms
+    # Any part of a run may be one payment, whose amount is the difference of two running totals. The shares
+    # 10 and 20 have the running totals 0, 10 and 30, which give the amounts 10, 20 and 30.
     return {
         end_total - start_total
         for run in runs

@@ -63,10 +63,12 @@ def still_suggested(matched_by: str, parts: Sequence[Part], debts: Mapping[str, 
 
     A match by name or amount lapses when the amount is no longer due.
     """
-    due = [debts[part.registration] for part in parts]
-    if matched_by == "amount" and due != [part.amount_minor for part in parts]:
+    amounts_due = [debts[part.registration] for part in parts]
+    if matched_by == "reference":
+        return list(parts)
+    if matched_by == "amount" and amounts_due != [part.amount_minor for part in parts]:
         return []
-    return list(parts) if matched_by == "reference" or any(due) else []
+    return list(parts) if any(amounts_due) else []
 
 
 class DebtorIndex:
@@ -99,7 +101,8 @@ class DebtorIndex:
         ]
         if name_matches:
             name_matches = [debtor for debtor in name_matches if debtor.may_have_paid_on(day)]
-            name_matches = [debtor for debtor in name_matches if not debtor.is_lapsed] or name_matches
+            active_matches = [debtor for debtor in name_matches if not debtor.is_lapsed]
+            name_matches = active_matches or name_matches
             name_matches.sort(key=lambda debtor: debtor.registration.decided_ms)
             exact_matches = [debtor for debtor in name_matches if debtor.due_minor == amount_minor]
             return _suggestion(amount_minor, exact_matches or name_matches, "name")

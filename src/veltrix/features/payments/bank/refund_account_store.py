@@ -247,7 +247,7 @@ class RefundAccountStore:
                     encrypted[index, account.entered] = registration.event, registration.id, account
         accounts = await self.decrypt(encrypted)
         return [
-            RegistrationAccounts(accounts.get((index, True)), accounts.get((index, False)))
+            RegistrationAccounts(entered=accounts.get((index, True)), paid_from=accounts.get((index, False)))
             for index in range(len(holders))
         ]
 
@@ -281,6 +281,7 @@ class RefundAccountStore:
                 if stored.entered and is_current_holders:
                     entered_account = stored
                 elif not stored.entered and (is_current_holders or entered):
+                    # Only a new paying account displaces that of a previous holder.
                     paying_account = stored
             if entered:
                 return msgspec.structs.replace(new, paid_from=paying_account)

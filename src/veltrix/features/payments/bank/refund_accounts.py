@@ -47,6 +47,9 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
+_TransferId = tuple[str, tuple[str, int]]
+"""Identifies a bank transfer by its file's id and its entries' `transfer_key`."""
+
 
 class Payer(NamedTuple):
     """A payer and their known bank accounts. If they were erased, `person` and the accounts are None."""
@@ -206,7 +209,8 @@ class RefundAccounts:
         A transfer has one entry per registration. All its entries have the same account, so the first is
         used.
         """
-        transfers = dict[tuple[str, tuple[str, int]], list[tuple[PendingEntry, list[RefundRoute]]]]()
+        entries_by_transfer = dict[_TransferId, list[PendingEntry]]()
+        routes_by_transfer = dict[_TransferId, list[RefundRoute]]()
         for registration_id, pending_entries in pending.items():
             registration_routes = [route for route in routes if route.line.registration == registration_id]
             for pending_entry in pending_entries:
@@ -215,15 +219,16 @@ class RefundAccounts:
                 ]
                 if entry_routes:
                     transfer_id = pending_entry.file.id, pending_entry.entry.transfer_key
-                    transfers.setdefault(transfer_id, []).append((pending_entry, entry_routes))
-        first_entries = [first_entry for (first_entry, _), *_ in transfers.values()]
-        accounts = await self.accounts_in_files(first_entries)
+                    entries_by_transfer.setdefault(transfer_id, []).append(pending_entry)
+                    routes_by_transfer.setdefault(transfer_id, []).extend(entry_routes)
+        accounts = await self.accounts_in_files([entries[0] for entries in entries_by_transfer.values()])
         destinations = []
-        for first_entry, entries, account in zip(first_entries, transfers.values(), accounts, strict=True):
-            transfer_routes = [route for _, entry_routes in entries for route in entry_routes]
+        for (transfer_id, entries), account in zip(entries_by_transfer.items(), accounts, strict=True):
+            first_entry = entries[0]
+            transfer_routes = routes_by_transfer[transfer_id]
             destination = RefundDestination(
                 account=account,
-                amount_minor=sum(pending_entry.entry.amount_minor for pending_entry, _ in entries),
+                amount_minor=sum(pending_entry.entry.amount_minor for pending_entry in entries),
                 paid_from=other_accounts(account, transfer_routes),
                 is_other_account=is_other_account(account, transfer_routes),
                 file=first_entry.file.id,
@@ -430,9 +435,9 @@ class RefundAccounts:
         self, contact: BuyerContact, registration: Registration, occurrences: Sequence[BookedOccurrence]
     ) -> list[RefundRoute]:
         """The routes of one buyer's money in these registrations."""
+        is_current_holder = contact.order == order_of(registration)
         order_by_registration = {
-            other.id: order_of(other) if contact.order == order_of(registration) else contact.order
-            for other, _ in occurrences
+            other.id: order_of(other) if is_current_holder else contact.order for other, _ in occurrences
         }
         routes = await self.routes(occurrences)
         if any(route.account is None for route in routes):  # another occurrence's payment may have one
@@ -460,17 +465,13 @@ class RefundAccounts:
                 for contact in contacts
                 if contact.registration.event == event_id
             }
-            person_by_key.update(
-                zip(
-                    payloads, await decrypt_payloads(self._vault, event_id, [*payloads.values()]), strict=True
-                )
-            )
+            people = await decrypt_payloads(self._vault, event_id, [*payloads.values()])
+            person_by_key.update(zip(payloads, people, strict=True))
         entered_by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
         holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
         payers = []
-        for contact, legacy in zip(
-            contacts, await self._accounts.legacy_accounts(organizer, holders), strict=True
-        ):
+        legacy_accounts = await self._accounts.legacy_accounts(organizer, holders)
+        for contact, legacy in zip(contacts, legacy_accounts, strict=True):
             person = person_by_key[contact.payload.key_id]
             entered = entered_by_order.get(contact.order)
             paid_from = await self._exclude_organizer_account(event, legacy.paid_from)

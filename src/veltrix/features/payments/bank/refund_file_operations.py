@@ -485,20 +485,19 @@ class RefundFileOperations:
         """Whether a bank transfer in an open file must no longer be sent, because its account is erased or
         unusable, or the refund is no longer owed.
         """
+        # `account` is that of the first entry. Another entry's account is None if its payer was erased.
         other_accounts = await self._accounts.accounts_in_files(
             [PendingEntry(record, entry) for entry in entries[1:]]
         )
         if account is None or None in other_accounts or find_obstacle(event, account, address):
             return True
         # Earlier releases sometimes took the organizer's own account from a statement as the payer's.
-        if not entries[0].account.entered and account.iban in await self._accounts.organizer_accounts.ibans(
-            event
-        ):
+        is_from_statement = not entries[0].account.entered
+        if is_from_statement and account.iban in await self._accounts.organizer_accounts.ibans(event):
             return True
         for entry in entries:
-            if not await self._files.is_still_owed(
-                record.id, entry
-            ) or await self._accounts.is_account_outdated(entry):
+            is_still_owed = await self._files.is_still_owed(record.id, entry)
+            if not is_still_owed or await self._accounts.is_account_outdated(entry):
                 return True
         return False
 

@@ -283,7 +283,8 @@ class RefundFiles:
             )
             # A new file keeps only the entries whose money could be reserved.
             if file.draft:
-                file.entries, file.draft = [entry for entry in file.entries if entry.reserved], False
+                file.entries = [entry for entry in file.entries if entry.reserved]
+                file.draft = False
                 file.state = FileState.OPEN if file.entries else FileState.DISCARDED
         elif file.state is FileState.SENDING:
             predates_restore = await self._unconfirmed.is_file_unconfirmed(record)
@@ -485,9 +486,11 @@ def _find_recorded_refund_id(file_id: str, entry: RefundFileEntry, occurrence: B
     if not refunds:
         raise Problem(Refusal.PAYMENT_REFUSED.value)
     reference = entry.money or file_id
-    return max(
+    # Prefer a refund with the entry's reference, and then one that still counts as sent.
+    best_match = max(
         refunds, key=lambda refund: (refund.reference == reference, refund.status is RefundStatus.SENT)
-    ).id
+    )
+    return best_match.id
 
 
 def _refunded_payment_lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:

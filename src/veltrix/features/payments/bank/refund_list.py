@@ -204,8 +204,10 @@ class BankRefundList:
             ]
             for registration in page
         }
-        for other in (other for others in preceding_in_booking.values() for other in others):
-            bookings[other.id] = bookings.get(other.id) or await self._booking(event, other, can_see)
+        for preceding in preceding_in_booking.values():
+            for other in preceding:
+                if other.id not in bookings:  # the registration is on an earlier page
+                    bookings[other.id] = await self._booking(event, other, can_see)
         parts = await self._parts(
             {booked.registration.id: booked for booking in bookings.values() for booked in booking}
         )
@@ -227,7 +229,7 @@ class BankRefundList:
                 if unlisted_parts:
                     obstacle = find_obstacle(event, unlisted_parts[0].account, address)
                     refunds.append(BankRefund(registration, unlisted_parts, obstacle))
-        return refunds, page[-1].arrival if len(page) == limit else None
+        return refunds, (page[-1].arrival if len(page) == limit else None)
 
     async def _registrations(self, criteria: Filter, after: int, limit: int) -> list[Registration]:
         """Load matching registrations.

@@ -101,7 +101,9 @@ class LegacyImports:
         settled_ids = [ids for ids in unclaimed if ids.question not in self._questions.open]
         remaining_plans = await self._claim_open_questions(plans, open_ids)
         # Stop if every payment has an old id, or if no old id is left, so that the other payments are new.
-        if not remaining_plans or (not settled_ids and len(plans) - len(remaining_plans) == len(open_ids)):
+        claimed_question_count = len(plans) - len(remaining_plans)
+        is_every_id_claimed = not settled_ids and claimed_question_count == len(open_ids)
+        if not remaining_plans or is_every_id_claimed:
             return
         # With more payments than old ids, it is unknown which of the payments are the new ones.
         if len(remaining_plans) > len(settled_ids) or await self._may_be_new(

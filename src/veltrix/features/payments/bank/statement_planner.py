@@ -316,11 +316,9 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
     # recorded as a part payment.
     if missing_minor < 0:
         return Reason.TOO_MUCH
-    return (
-        Reason.TOO_LITTLE
-        if 0 < missing_minor * 100 <= total_minor * (100 - limits.NEARLY_PAID_PERCENT)
-        else None
-    )
+    small_shortfall_percent = 100 - limits.NEARLY_PAID_PERCENT
+    is_small_shortfall = 0 < missing_minor * 100 <= total_minor * small_shortfall_percent
+    return Reason.TOO_LITTLE if is_small_shortfall else None
 
 
 def _suggest_debtors(payment: StatementPayment, by_currency: Mapping[str, DebtorIndex]) -> MatchSuggestion:

@@ -99,12 +99,10 @@ def _arrived_before(line: PaymentLine, occurrence: BookedOccurrence, restore: Re
     A lost payment may have been recorded again since, either with its date or manually without one.
     """
     registration, event = occurrence
-    day = local_day(restore.restored_ms, event.spec.time_zone)
-    return (
-        min(line.payment.at_ms, registration.decided_ms) < restore.restored_ms
-        # The payment's day is an ISO date, or empty if it is unknown.
-        or "" < line.payment.day <= day.isoformat()
-    )
+    restore_day = local_day(restore.restored_ms, event.spec.time_zone).isoformat()
+    existed_before_restore = min(line.payment.at_ms, registration.decided_ms) < restore.restored_ms
+    # The payment's day is an ISO date, or empty if it is unknown.
+    return existed_before_restore or (bool(line.payment.day) and line.payment.day <= restore_day)
 
 
 def _record_id(line: PaymentLine, restore: Restore) -> str:

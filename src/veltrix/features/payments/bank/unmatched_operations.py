@@ -380,7 +380,7 @@ class UnmatchedPaymentOperations:
                 )
                 if question is None:
                     raise Problem("unavailable").retry_after(1)
-            settled_events = None if refund else _settled_events(question, scope)
+            settled_events = None if refund else _settled_events(question, scope)  # None means all events
             dismissed = not refund and _stays_unrecorded(question.value)
             # Only a dismissal keeps a copy of the question, from which it can be reopened.
             if refund or question.value.decided:
@@ -606,4 +606,6 @@ def _settled_events(question: _Question, scope: EventScope) -> frozenset[str] | 
     if scope.event or payment.elsewhere:
         return events_of(question)
     # An API key that is restricted to certain events can dismiss the payment only for those.
-    return events_of(question) | scope.key.events if scope.key.events else None
+    if scope.key.events:
+        return events_of(question) | scope.key.events
+    return None

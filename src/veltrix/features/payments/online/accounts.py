@@ -137,7 +137,8 @@ class StoredProviderAccount(msgspec.Struct):
         for account in previous.by_id.values():
             if account.id not in (self.id, TEST_MODE_PROVIDER):
                 kept = msgspec.structs.replace(account, former={}, replaced=[])
-                if account.provider not in (self.provider, *self.former):
+                is_newest_at_its_provider = account.provider not in (self.provider, *self.former)
+                if is_newest_at_its_provider:
                     self.former[account.provider] = kept
                 elif len(self.replaced) < limits.ACCOUNTS_REPLACED_MAX:
                     self.replaced.append(kept)
@@ -150,7 +151,8 @@ class StoredProviderAccount(msgspec.Struct):
     def is_balance_refused(self, traits: ProviderTraits) -> bool:
         """Whether a live account's balance cannot be read, although a key or token for it was given."""
         lacks_token = traits.needs_payouts_token and not self.books_secret
-        return not (self.reads_balance or self.test or lacks_token)
+        should_read_balance = not self.test and not lacks_token
+        return should_read_balance and not self.reads_balance
 
 
 class AccountIn(msgspec.Struct, forbid_unknown_fields=True):

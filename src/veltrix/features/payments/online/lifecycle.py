@@ -197,8 +197,9 @@ class OnlinePayments:
             payment.transferred = await self.purchases.transferred_due(registration)
             payment.orders |= dict.fromkeys(payment.transferred, order_of(registration))
         payment.one_mail = len(payment.orders) > 1 and not is_incomplete(registration)
-        if is_incomplete(registration) or [*payment.orders] != [requested.id]:
-            payment.dates = {booked.id: 0 for booked in unpaid}
+        pays_only_requested = list(payment.orders) == [requested.id]
+        if is_incomplete(registration) or not pays_only_requested:
+            payment.dates = {booked.id: 0 for booked in unpaid}  # `_open` fills in the amounts
         is_lost = checkout is not None and existing is None  # the restored records are older than the log
         record_id = checkout.id if checkout and is_lost else payment_id(registration)
         now_ms = self._ports.clock.now_ms()
@@ -490,7 +491,8 @@ class OnlinePayments:
         while (record := await self.records.get(organizer, payment)) is not None:
             # Anybody can repeat an unsigned webhook, so only the first one gives priority.
             is_urgent = record.value.stage is Stage.OPEN and not record.value.had_webhook
-            record.value.looked_ms, record.value.had_webhook = 0, True
+            record.value.looked_ms = 0  # forgetting the last poll makes the next step poll again
+            record.value.had_webhook = True
             if not is_urgent:
                 due_ms = self._due_after_webhook(record, now_ms)
             elif await self.work.start_now(record, partial(self._step, inputs=inputs)):
@@ -581,7 +583,7 @@ class OnlinePayments:
             return record
         if not await self._validity.is_payable(record, held, is_just_opened=inputs.opened is not None):
             return await self._close(record)  # the order changed while it was queued
-        payment = replace(record.value)
+        payment = replace(record.value)  # a shallow copy
         if payment.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:
             payment.closes_ms = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000
             payment.attempt += 1
@@ -697,11 +699,12 @@ class OnlinePayments:
             if record.document.version != read_version:  # a webhook may have news that `status` lacks
                 payment.looked_ms = 0
             due_ms = payment.paid_ms
-            if (
+            has_no_further_work = (
                 payment.is_settled
-                and not record.value.versions
+                and not record.value.versions  # no earlier command has changed a registration for the payment
                 and all(result.only_pays_tickets(record.id) for result in recorded)
-            ):
+            )
+            if has_no_further_work:
                 due_ms = self.refunds.next_poll_ms(Record(payment, record.document))
             changed = await self.records.change(record, payment, due_ms=due_ms)
             if changed is not None:

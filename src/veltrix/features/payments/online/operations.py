@@ -365,11 +365,12 @@ class OnlinePaymentOperations:
         idempotency_key = request.recorded_key
         for existing_refund in record.value.refunds:  # a refund keeps its key for as long as it exists
             if existing_refund.key == idempotency_key:
-                is_same = (body.accept_less, body.ticket_number) == (
-                    existing_refund.accept_less,
-                    existing_refund.ticket_number,
+                is_same_request = (
+                    body.accept_less == existing_refund.accept_less
+                    and body.ticket_number == existing_refund.ticket_number
+                    and body.amount_minor in (None, existing_refund.amount_minor)
                 )
-                if not is_same or body.amount_minor not in (None, existing_refund.amount_minor):
+                if not is_same_request:
                     raise Problem("key_reused")
                 return record, True
         if body.ticket_number:
@@ -604,9 +605,11 @@ def _settle_retried(failures: Sequence[FailedRefund], amount_minor: int) -> None
 
     If refunds of 10 and 20 EUR have failed, a new refund of 25 EUR resolves only the first.
     """
+    remaining_minor = amount_minor
     for failure in failures:
-        amount_minor -= failure.owed_minor
-        failure.refund.seen = failure.refund.seen or amount_minor >= 0
+        remaining_minor -= failure.owed_minor
+        if remaining_minor >= 0:
+            failure.refund.seen = True
 
 
 def payment_out(record: Record[PaymentRecord]) -> PaymentShown:

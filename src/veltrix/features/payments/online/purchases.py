@@ -197,14 +197,15 @@ class Purchases:
             amount_minor = shares_minor.get(registration.id, 0)
             if registration.id == record.value.registration:
                 # The main registration gets whatever the other shares leave.
-                amount_minor = paid_minor - sum(shares_minor.values()) + amount_minor
+                other_shares_minor = sum(shares_minor.values()) - amount_minor
+                amount_minor = paid_minor - other_shares_minor
             command = RecordPayment(
                 registration.id,
                 registration.person,
                 amount_minor,
                 record.id,
                 MoneySource.PROVIDER,
-                question=record.id,
+                question=record.id,  # the id of the checkout that this payment ends
                 test_mode=record.value.in_test_mode,
                 moved=is_in_joint_mail or UNSET,  # suppresses the registration's own mail
                 payer=record.value.orders.get(registration.id, UNSET),

@@ -123,7 +123,9 @@ def _undecided_payments(registration: Registration) -> Set[str]:
     """Return the ids of the online payments with money that the organizer has yet to refund or keep."""
     funds = registration.account.funds if registration.account else ()
     payment_ids = {part.payment for part in funds if part.pot is Pot.UNDECIDED}
-    return payment_ids and payment_ids & online_payment_ids(registration)
+    if not payment_ids:
+        return _NO_PAYMENTS
+    return payment_ids & online_payment_ids(registration)
 
 
 def _payments_to_check(registration: Registration) -> Set[str]:
@@ -141,4 +143,6 @@ def _payments_to_check(registration: Registration) -> Set[str]:
     for refund in account.refunds:
         if refund.status is RefundStatus.FAILED:
             payment_ids.update(part.payment for part in refund.parts)
-    return payment_ids and payment_ids & online_payment_ids(registration)
+    if not payment_ids:
+        return _NO_PAYMENTS
+    return payment_ids & online_payment_ids(registration)

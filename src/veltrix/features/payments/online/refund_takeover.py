@@ -183,9 +183,8 @@ class RefundTakeover:
         """Divide each refund among the registrations that have the payment's money."""
         # Refunds that the registrations have and the record lacks count as manually recorded.
         manual_minor = _sent_minor(draft.id, shares) - draft.value.refunded_minor
-        available = _available_amounts(
-            shares, min(remote.at_ms for remote in unknown) or self._clock.now_ms()
-        )
+        first_refund_ms = min(remote.at_ms for remote in unknown) or self._clock.now_ms()
+        available = _available_amounts(shares, first_refund_ms)
         main_share = shares[draft.value.registration]
         for remote in unknown:
             refund_id = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
@@ -194,18 +193,19 @@ class RefundTakeover:
                 continue
             if remote.amount_minor <= manual_minor:  # the organizer has recorded it
                 manual_minor -= remote.amount_minor
-                self._add(draft, refund_id, remote, main_share).recorded = False
+                manual_refund = self._add(draft, refund_id, remote, main_share)
+                manual_refund.recorded = False
                 continue
             # The refund is new to the registrations. Split it among them, for `book` to record.
             parts = Counter[str]()
-            for (registration_id, rank), part_minor in list(
-                take_in_order(remote.amount_minor, available.items())
-            ):
+            taken = list(take_in_order(remote.amount_minor, available.items()))
+            for (registration_id, rank), part_minor in taken:
                 available[registration_id, rank] -= part_minor
                 parts[registration_id] += part_minor
             for number, (registration_id, part_minor) in enumerate(parts.items(), 1):
                 part = replace(remote, amount_minor=part_minor)
-                self._add(draft, f"{refund_id}-{number}", part, shares[registration_id]).is_unbooked = True
+                added_part = self._add(draft, f"{refund_id}-{number}", part, shares[registration_id])
+                added_part.is_unbooked = True
             # No registration has the rest of the money, so `book` only reports it to the organizer.
             if excess_minor := remote.amount_minor - parts.total():
                 excess = self._add(draft, refund_id, replace(remote, amount_minor=excess_minor), main_share)

@@ -316,10 +316,10 @@ class OnlineRefundProcessor:
                     return None
                 owed[registration.id] -= failure.owed_minor
             refund.seen = failure.is_settled
-        # Unary plus drops the amounts that are not positive.
-        if +owed and await self._takeover.has_unrecorded_failure(draft, shares):
+        positive_owed = +owed  # unary plus drops the amounts that are not positive
+        if positive_owed and await self._takeover.has_unrecorded_failure(draft, shares):
             return None
-        return +owed
+        return positive_owed
 
     def _should_wait_to_combine(
         self, payment: PaymentRecord, shares: Mapping[str, PaymentShare], owed: Mapping[str, int]
@@ -328,7 +328,8 @@ class OnlineRefundProcessor:
         if not _may_combine(payment, shares, owed):
             return False
         changed_ms = max(share.registration.changed_ms for share in shares.values())
-        return abs(self._clock.now_ms() - changed_ms) < _REFUND_GATHER_MS and any(
+        has_just_changed = abs(self._clock.now_ms() - changed_ms) < _REFUND_GATHER_MS
+        return has_just_changed and any(
             share.unsent_minor and registration_id not in owed for registration_id, share in shares.items()
         )
 
@@ -430,9 +431,11 @@ class OnlineRefundProcessor:
         Returns the updated share, or None if the command is pending or refused.
         """
         is_by_organizer = refund.reason is RefundReason.DECIDED
+        is_late_for_ended_order = refund.reason is RefundReason.TOO_LATE and share.is_inactive
+        may_exceed_owed = is_by_organizer or is_late_for_ended_order
         command = replace(
             begin_command(draft, refund, share.registration),
-            owed_only=not (is_by_organizer or (refund.reason is RefundReason.TOO_LATE and share.is_inactive)),
+            owed_only=not may_exceed_owed,
             accept_less=refund.accept_less,
             ticket_number=refund.ticket_number,
             announced=_is_announced(draft.value, refund),
@@ -480,9 +483,8 @@ class OnlineRefundProcessor:
             share = _share_after(draft, share, decided)
             if has_failed and refund.reason is RefundReason.DECIDED:
                 refund.nothing_owed = not (share.line.owed_minor or share.line.undecided_minor)
-        should_notify = (has_failed and not is_charged_back) or (
-            is_paid_out and refund.shown_state not in ACCEPTED_REFUND_STATES
-        )
+        was_shown_as_sent = refund.shown_state in ACCEPTED_REFUND_STATES
+        should_notify = (has_failed and not is_charged_back) or (is_paid_out and not was_shown_as_sent)
         refund.state, refund.detail = result.state, result.detail
         refund.lacked_balance = has_failed and (refund.awaits_balance or "insufficient" in result.detail)
         refund.awaits_balance = result.awaits_balance

@@ -66,7 +66,8 @@ class RequestedPolls:
 
         The early return applies only to a payment for a single registration and without a `return_url`.
         """
-        payment, credit = record.value, asyncio.Future[None]()
+        payment = record.value
+        credit = asyncio.Future[None]()  # never completes unless it is stored in `_credits`
         if not (payment.dates or payment.transferred or payment.return_url):
             credit = self._credits.setdefault(record.id, credit)
         if not (payment.had_webhook or payment.looked_ms):  # the webhook often comes at the same moment
@@ -120,6 +121,7 @@ class RequestedPolls:
         self, record: Record[PaymentRecord], credit: asyncio.Future[None]
     ) -> Record[PaymentRecord]:
         """Wait briefly for the worker that a webhook has started, in this process or in another one."""
+        # Without a step in this process, there is only `credit` to wait for.
         step = self._work.running_step(record) or credit
         for pause_s in _CONFIRMATION_PAUSES_S:
             await asyncio.wait([credit, step], timeout=pause_s, return_when=asyncio.FIRST_COMPLETED)

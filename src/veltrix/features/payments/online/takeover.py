@@ -317,7 +317,8 @@ class PaymentTakeover:
         amounts_due = [(occurrence.registration.id, _due_minor(occurrence)) for occurrence in occurrences]
         shares = _logged_shares(record_id, occurrences)  # the restored log may lack some shares
         unlogged = [(booked_id, due) for booked_id, due in amounts_due if booked_id not in shares]
-        shares |= dict(take_in_order(max(0, provider_payment.paid_minor - sum(shares.values())), unlogged))
+        unassigned_minor = max(0, provider_payment.paid_minor - sum(shares.values()))
+        shares |= dict(take_in_order(unassigned_minor, unlogged))
         language = origin.language or occurrences[0].event.spec.title.default
         payment = PaymentRecord(
             registration.id,
@@ -333,9 +334,8 @@ class PaymentTakeover:
         payment.at_door, payment.on_page = origin.at_door, bool(origin.language)
         if registration.holder == origin.holder:
             payment.payer, payment.person = registration.payload, registration.person
-        if registration.booking is not UNSET and (
-            shares.keys() - {registration.id} or is_incomplete(registration)
-        ):
+        pays_other_dates = bool(shares.keys() - {registration.id})
+        if registration.booking is not UNSET and (pays_other_dates or is_incomplete(registration)):
             payment.dates = {registration.id: 0} | shares
         paid_for = [
             booked for booked, _ in occurrences if booked.id == registration.id or booked.id in payment.dates

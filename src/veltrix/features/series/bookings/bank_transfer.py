@@ -48,6 +48,7 @@ def shared_transfer_view(
     day = local_day(due_ms, spec.time_zone)
     is_before_deadline = fmt.now_ms < due_ms
     invoice = open_invoice(first, order_of(first))
+    # An invoice names only a day. If that is the day of `due_ms`, keep `due_ms`, which has the exact time.
     if invoice and not held_until_ms and invoice.due not in (UNSET, day.isoformat()):
         deadline = f"{invoice.due}T23:59"
         is_before_deadline = local_day(fmt.now_ms, spec.time_zone) <= date.fromisoformat(str(invoice.due))

@@ -509,8 +509,10 @@ def _transferred_shares(
         booked.registration.id for booked in order.transferred if booked.event.id == addressed.event
     }
     # The empty id stands for the buyer's own tickets.
-    claims = [*due.items(), ("", total_amount_due(order.held))]
-    claims.sort(key=lambda claim: (claim[0] not in same_event_ids, bool(claim[0])))
+    own_claim = ("", total_amount_due(order.held))
+    same_event_claims = [(due_id, minor) for due_id, minor in due.items() if due_id in same_event_ids]
+    other_claims = [(due_id, minor) for due_id, minor in due.items() if due_id not in same_event_ids]
+    claims = [*same_event_claims, own_claim, *other_claims]
     shares = dict(take_in_order(params.amount_minor, claims))
     return {registration_id: shares.get(registration_id, 0) for registration_id in due}
 
@@ -529,9 +531,10 @@ def _share_command(
         payer = context.progress.payers.get(registration.id, UNSET)
         charges = registration.account.charges if payer and registration.account else ()
         waives = params.accept_less and all(charge.order == payer for charge in charges)
+        mails_new_holder = bool(payer and amount_minor)
         return RecordPayment(
             *target, amount_minor, params.reference, params.source, waives or UNSET,
-            moved=(is_shared and not (payer and amount_minor)) or UNSET, day=params.day or UNSET,
+            moved=(is_shared and not mails_new_holder) or UNSET, day=params.day or UNSET,
             payment=payment_id(params.identity or context.id), payer=payer, device=params.device,
         )  # fmt: skip
     if params.undo:

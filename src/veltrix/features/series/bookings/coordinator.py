@@ -298,12 +298,13 @@ class BookingCoordinator:
                 deadlines_ms.append(max(now_ms, registration.hold_deadline_ms or 0) + _DEADLINE_GRACE_MS)
             elif registration.status is RegistrationStatus.EXPIRED:
                 expired.append(registration)
-            elif is_incomplete(registration) and not await self._submit(
-                record, registration, ConfirmHold(registration.id)
-            ):
-                return now_ms + _RETRY_MS
-            elif registration.status in ACTIVE:
-                booking.announced.append(registration.id)
+            else:
+                if is_incomplete(registration):  # it is still held, although it needs no further payment
+                    is_decided = await self._submit(record, registration, ConfirmHold(registration.id))
+                    if not is_decided:
+                        return now_ms + _RETRY_MS
+                if registration.status in ACTIVE:
+                    booking.announced.append(registration.id)
         if deadlines_ms:
             booking.pay_by_ms = shared_deadline_ms(filter(is_held_until_paid, registrations)) or 0
             booking.payment_requested = True

@@ -280,9 +280,9 @@ class BookingOperations:
             # None means that other bookings' holds leave the answer open. An empty result allows a retry, but
             # only after this attempt has released its own holds.
             may_retry = sold_out_events == [] and record.value.stage is BookingStage.RELEASED
-            if sold_out_events is not None and (sold_out_events or may_retry):
+            if sold_out_events or may_retry:
                 decided = msgspec.structs.replace(
-                    record.value, sold_out=sold_out_events, retried=not sold_out_events
+                    record.value, sold_out=sold_out_events or [], retried=may_retry
                 )
                 await self._coordinator.records.change(record, decided)
             elif self._clock.monotonic_s() >= until_s:
@@ -337,6 +337,7 @@ class BookingOperations:
             seats = iter(occupancy.choose(seated_pools, group_ids=group_starts))
         else:
             return
+        # There is one entry for each ticket except donations. Only a ticket with a pool gets a seat.
         requested_seats = [pool and next(seats, None) for pool in pool_per_ticket]
         for command in commands:
             if not command.seats and len(spec.without_donations(command.ticket_types)) == len(type_keys):

@@ -209,11 +209,11 @@ class PassSaleSync:
                 options["keep_sold_vat"] = True
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(context, "PATCH", path, {name: value} | options, membership)
-            if old_settings.on_sale and not new_settings.on_sale:
+            should_close = old_settings.on_sale and not new_settings.on_sale
+            should_open = new_settings.on_sale and not old_settings.on_sale
+            if should_close:
                 await self._submit(await self._event_cache.latest(series.pass_event), CloseEvent())
-            elif new_settings.on_sale != old_settings.on_sale and not await self._store.pass_sales.is_stopped(
-                view.event
-            ):
+            elif should_open and not await self._store.pass_sales.is_stopped(view.event):
                 await self._send_ignoring_refusal(context, "POST", f"{path}/open")
 
         def change(current: Series) -> Series:
@@ -396,7 +396,8 @@ def pass_sale_fields(
             if pass_keys:
                 codes[name].append(code | {"categories": pass_keys})
     fields = settings.fields | codes
-    if {ticket_type["card"]["visits"] for ticket_type in ticket_types if ticket_type["card"]} == {1}:
+    visit_counts = {ticket_type["card"]["visits"] for ticket_type in ticket_types if ticket_type["card"]}
+    if visit_counts == {1}:  # a pass with a single visit is a gift
         fields["title"] = gift_sale_title(fields["title"])
     return fields | {"ends_at": _sale_end(settings, starts_local)}
 

@@ -342,6 +342,7 @@ class PassVisits:
             if subject.startswith(VISIT_ID_PREFIX):
                 records = [await self.records.get(organizer, subject)]
             else:
+                # Visits are indexed by their pass (`about`), which is a registration, and by their event.
                 field = "about" if subject.startswith(REGISTRATION) else "event"
                 records = [*await self.records.load_all(organizer, **{field: subject})]
             for record in records:
@@ -408,8 +409,11 @@ class PassVisits:
         if not consumes_visit(ticket) or _is_cancelled_after_transfer(spec, ticket):
             return await self._return_visit(record, visit)
         visit_pass = await self._current_pass(record)
-        # It is too late to cancel the ticket. Watch it for as long as its occurrence may be called off.
-        if status is EventStatus.ENDED or (visit_pass is not None and spec.has_begun(now_ms)):
+        is_too_late_to_cancel = status is EventStatus.ENDED or (
+            visit_pass is not None and spec.has_begun(now_ms)
+        )
+        if is_too_late_to_cancel:
+            # Watch the ticket for as long as its occurrence may be called off.
             until_ms = spec.effective_end_ms()
             if not ticket.checked_in():
                 until_ms += limits.RESCHEDULE_UNATTENDED_MS
@@ -421,7 +425,8 @@ class PassVisits:
         if spec.has_ended(now_ms):
             return 0
         ends_ms = known_or(spec.ends_ms(), now_ms + limits.DAY_MS)
-        return ends_ms if ticket.event == visit.date else min(now_ms + _POLL_MS, ends_ms)
+        is_rebooked = ticket.event != visit.date
+        return min(now_ms + _POLL_MS, ends_ms) if is_rebooked else ends_ms
 
     async def _usable_until_ms(self, cancelled: Event) -> int:
         """Return the time until which the visit of a cancelled occurrence stays usable.

@@ -115,7 +115,8 @@ def _copied_consents(person: Person, old: Registration, form: Form) -> Iterator[
     for consent in person.consents:
         dated = replace(consent, time=consent.time or format_timestamp(old.decided_ms))
         key, _, position = consent.key.rpartition(".")
-        if all(question.key != key for question in form.questions):
+        is_for_ticket = any(question.key == key for question in form.questions)
+        if not is_for_ticket:
             yield dated
         elif position in new_positions:
             yield replace(dated, key=f"{key}.{new_positions[position]}")

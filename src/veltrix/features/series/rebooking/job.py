@@ -29,7 +29,7 @@ from veltrix.domain.commands import (
     LeaveOccurrence,
     ReleaseHold,
 )
-from veltrix.domain.events.event import EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.bookings import awaits_shared_transfer
 from veltrix.domain.money.moved_terms import rebooked_terms, rebooked_ticket_terms
@@ -212,19 +212,19 @@ class RebookingJob:
         old_tickets, new_tickets = _tickets_with_addons(old), _tickets_with_addons(new)
         target = (await self._event_cache.latest(new.event)).event
         stays_in_booking = new.booking == old.booking
-        # A new ticket may be at another price step of the same type (regular instead of early bird).
-        if (
-            new.status not in SEATED
-            or target.status is EventStatus.CANCELLED
-            or not all(ticket.has_place for ticket in new_tickets)
-            or context.progress.holders not in ([], _holder_versions(old))
-            or stays_in_booking != awaits_shared_transfer(old)
-            or len(old_tickets) != len(new_tickets)
-            or any(
-                target.spec.ticket_type(new_ticket.ticket_type)
-                not in all_steps(target.spec, old_ticket.ticket_type)
-                for old_ticket, new_ticket in zip(old_tickets, new_tickets, strict=True)
-            )
+        has_new_seats = (
+            new.status in SEATED
+            and target.status is not EventStatus.CANCELLED
+            and all(ticket.has_place for ticket in new_tickets)
+        )
+        # Since the new seats were held, the old tickets may have been transferred or paid.
+        copied_holders = context.progress.holders
+        has_same_holders = not copied_holders or copied_holders == _holder_versions(old)
+        if not (
+            has_new_seats
+            and has_same_holders
+            and stays_in_booking == awaits_shared_transfer(old)
+            and _have_same_types(target.spec, old_tickets, new_tickets)
         ):
             await self._abort(context, new)
         event = (await self._event_cache.latest(old.event)).event
@@ -332,6 +332,14 @@ class RebookingJob:
 
 def has_joined(old: Registration, new: Registration) -> bool:
     return new.account is not UNSET and new.account.origin == old.id
+
+
+def _have_same_types(target: EventSpec, old_tickets: list[Ticket], new_tickets: list[Ticket]) -> bool:
+    """Whether each new ticket has the old one's type, at any price step (regular instead of early bird)."""
+    return len(old_tickets) == len(new_tickets) and all(
+        target.ticket_type(new.ticket_type) in all_steps(target, old.ticket_type)
+        for old, new in zip(old_tickets, new_tickets, strict=True)
+    )
 
 
 def _holder_versions(registration: Registration) -> list[int]:

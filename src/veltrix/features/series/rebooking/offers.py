@@ -250,7 +250,8 @@ class Rebookings:
             )
             if not by_staff and _regular_minor(target_type) > allowed_minor:
                 return False
-        return by_staff or min((window.opens_ms or 0 for window in spec.windows), default=0) <= now_ms
+        sale_opens_ms = min((window.opens_ms or 0 for window in spec.windows), default=0)
+        return by_staff or sale_opens_ms <= now_ms
 
     async def _is_registered(self, event_id: str, email: str) -> bool:
         """Whether this address already has tickets for the event."""
@@ -427,8 +428,10 @@ def _may_rebook(
         return False
     if _has_moved_since(event, bought_ms(registration)) and not event.spec.has_begun(now_ms):
         return True
-    if by_staff or series.changeable_until is None:
-        return by_staff
+    if by_staff:
+        return True
+    if series.changeable_until is None:
+        return False
     deadline_ms = event.spec.planned_start_ms() - series.changeable_until * 3_600_000  # it is in hours
     return event.spec.schedule_time_ms(now_ms) < deadline_ms
 
@@ -479,6 +482,7 @@ def has_room_for(
             slot = find_slot(spec, slot_key if slot_key and not ticket.addon else ticket.slot)
             if slot is None or slot.is_closed or type_key not in slot.row.ticket_types:
                 return False
+            # The party is the group that enters together. A new entry time applies to all timed tickets.
             party = [
                 other
                 for other in registration.tickets()

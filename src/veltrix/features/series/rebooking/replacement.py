@@ -257,8 +257,9 @@ class Replacements:
         command.payment = payment_method_at(spec, old, self._ports.clock.now_ms()) or UNSET
         if buyer:
             body = _invoice_body(old, decrypted, person, buyer)
+            occurrence_count, is_rebooking = 1, True
             command.invoice = await self._build_invoice_request(
-                target, command_id, body, command, person.locale, 1, True
+                target, command_id, body, command, person.locale, occurrence_count, is_rebooking
             )
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
         if (

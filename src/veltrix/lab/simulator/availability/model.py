@@ -203,7 +203,9 @@ def _interrupt_journeys(profile: Profile, outage: ServiceOutage, outcome: Outcom
     """Count the journeys with a step during an outage. Intake outages are assumed to show no waiting page."""
 
     def waiting_longer_than(wait_s: float) -> float:
+        # A step waits longer than `wait_s` if it falls into this first part of the outage.
         window_s = max(0.0, outage.end_s - outage.start_s - wait_s)
+        # Each step can hit a short window separately. A long window hits every journey that overlaps it.
         return profile.commands_per_s * min(JOURNEY_STEPS * window_s, window_s + JOURNEY_S)
 
     behaviour = profile.behaviour

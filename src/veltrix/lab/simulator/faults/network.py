@@ -191,10 +191,10 @@ async def _delay_next_write(
     `linger_s` after another process has taken over. If `delay_s` is given, the call itself gets through,
     and the isolation begins `delay_s` later.
     """
-    network = context.cluster.network
-    ledger_engine = context.cluster.engines.ledger
-    ledgers: list[Any] = [host.service.ledger for host in hosts if host.service is not None]
-    delayed_hosts: list[str] = []
+    network, ledger_engine = context.cluster.network, context.cluster.engines.ledger
+    running_hosts = [host for host in hosts if host.service is not None]
+    ledgers: list[Any] = [host.service.ledger for host in running_hosts]
+    delayed_hosts: list[str] = []  # at most one: the first host that calls the method
     finished = False
 
     def isolate(name: str) -> None:
@@ -217,7 +217,7 @@ async def _delay_next_write(
 
         return delayed_write
 
-    for ledger, host in zip(ledgers, [host for host in hosts if host.service is not None], strict=True):
+    for ledger, host in zip(ledgers, running_hosts, strict=True):
         setattr(ledger, method, wrap_method(ledger, host.name))
     initial_owners = _owners(context)
     ends_s = context.cluster.loop.time() + 3 * LEASE_TTL_S
@@ -232,7 +232,7 @@ async def _delay_next_write(
     finally:
         finished = True
         for ledger in ledgers:
-            ledger.__dict__.pop(method, None)
+            ledger.__dict__.pop(method, None)  # removes the wrapper
         for name in delayed_hosts:
             network.unclog(name, "ledger")
             network.cuts.discard((name, "coordinator"))

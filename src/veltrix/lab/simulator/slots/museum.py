@@ -68,10 +68,9 @@ class Museum:
         tickets = order["registration"]["seats"]
         ticket = random.choice(tickets)
         if roll < 0.65:
-            entry_ticket_numbers = [
-                other["number"] for other in tickets if other["category"] == ticket["category"] == "std"
-            ]
-            swap = {"seat": ticket["number"], "together": entry_ticket_numbers if roll < 0.55 else []}
+            entry_ticket_numbers = [other["number"] for other in tickets if other["category"] == "std"]
+            moves_whole_party = ticket["category"] == "std" and roll < 0.55
+            swap = {"seat": ticket["number"], "together": entry_ticket_numbers if moves_whole_party else []}
             await self._request(random, f"{path}/move", swap | _random_slot(random, ticket["category"]))
         elif roll < 0.85:
             await self._request(

@@ -85,7 +85,7 @@ class Credentials:
         A certificate is reused until shortly before it expires, so that unchanged inputs restart nothing.
         """
         file = self.directory / f"issued-{'+'.join([user, *hosts])}.pem"
-        if not (file.exists() and _needs_no_renewal(file)):
+        if not file.exists() or _expires_soon(file):
             write_private(self.directory, {file.name: self._new_identity(user, hosts)})
         return {
             AUTHORITY_FILE: (self.directory / AUTHORITY_FILE).read_bytes(),
@@ -115,10 +115,10 @@ class Credentials:
         return _sign_as_pem(certificate, authority_key) + _pem(key)
 
 
-def _needs_no_renewal(certificate: Path) -> bool:
-    """Return whether the certificate is valid for more than `_RENEWAL_DAYS`, and so needs no renewal."""
+def _expires_soon(certificate: Path) -> bool:
+    """Return whether the certificate expires within `_RENEWAL_DAYS`."""
     expiry = x509.load_pem_x509_certificate(certificate.read_bytes()).not_valid_after_utc
-    return expiry > datetime.now(UTC) + timedelta(days=_RENEWAL_DAYS)
+    return expiry <= datetime.now(UTC) + timedelta(days=_RENEWAL_DAYS)
 
 
 def _certificate_builder(

@@ -108,6 +108,7 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
         if service in (Kind.REGISTRATION, Kind.NOTIFICATION):
             files["master.key"] = master_key
         yield _Folder(_CONFIG / service, files, f"veltrix-{service}")
+    # The operator's `veltrix top` reads the metrics at this port.
     top_settings = {"operations": {"port": nodes[Kind.PROCESSING].ports["operations"]}}
     files = generator.operator_files(_CONFIG, OWNER, merge_settings(settings, top_settings))
     files["superuser.toml"] = generator.configuration(_CONFIG, SUPERUSER, settings)

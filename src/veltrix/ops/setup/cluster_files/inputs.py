@@ -94,7 +94,7 @@ def _validate_hosts(directory: Path, hosts: list[str]) -> list[str]:
                 directory / "secrets", "is missing or incomplete", "restore it from your copy"
             )
         return known
-    if not len(hosts) == len(set(hosts)) == HOST_COUNT:
+    if len(hosts) != HOST_COUNT or len(set(hosts)) != HOST_COUNT:
         raise invalid_input("HOST", "must be three different hosts")
     for host in hosts:
         if not _HOST_NAME.fullmatch(host):

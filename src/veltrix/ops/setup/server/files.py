@@ -58,7 +58,10 @@ def write_file(path: Path, text: str, group: str = "") -> None:
 
 def _is_unedited(name: str, text: str) -> bool:
     body = text.partition("\n")[2]
-    return text == _header(body) + body or _checksum(_template_of(text)) == _CHECKSUMS_OF_1_0_0.get(name)
+    if text == _header(body) + body:
+        return True
+    # Without a matching header, the file may still be as release 1.0.0 wrote it.
+    return _checksum(_template_of(text)) == _CHECKSUMS_OF_1_0_0.get(name)
 
 
 def _template_of(text: str) -> str:

@@ -90,8 +90,10 @@ async def remaining_access(
 ) -> list[RemainingAccess]:
     """Return what to review if the member gets this role and these events, or is removed (no role)."""
     roles = [*Role, ""]  # from the highest to the lowest
-    loses_role = role in roles[roles.index(member.role) + 1 :]
-    loses_events = bool(events) and not (member.events and set(member.events) <= set(events))
+    lower_roles = roles[roles.index(member.role) + 1 :]
+    loses_role = role in lower_roles
+    had_all_events = not member.events  # an empty list stands for all events, also in `events`
+    loses_events = bool(events) and (had_all_events or bool(set(member.events) - set(events)))
     if not loses_role and not loses_events:
         return []
     candidates = await _keys(api)

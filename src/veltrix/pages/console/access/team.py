@@ -119,7 +119,8 @@ class TeamPages(PageGroup):
             signed_out = [] if role == Role.OWNER else await self._sponsored_by(visitor, member)
             # The review is repeated only once, so that the member cannot stall it by creating keys.
             is_outdated = fields.get("sure") != "again" and _unlisted(remaining, fields)
-            if is_outdated or ((action == "remove" or remaining or signed_out) and not has_confirmed(fields)):
+            needs_review = bool(action == "remove" or remaining or signed_out)
+            if is_outdated or (needs_review and not has_confirmed(fields)):
                 return await _review_access(visitor, member, fields, remaining, signed_out)
             if action == "remove":
                 await visitor.api.delete(path)

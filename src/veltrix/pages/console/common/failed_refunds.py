@@ -32,7 +32,9 @@ def describe_refund_failure(detail: str, language: str) -> str:
     that has no translation is shown in the provider's words.
     """
     provider_reason = detail.partition("): ")[2]
-    key = _REASONS.get((provider_reason or detail).partition(",")[0])
-    if not detail or (provider_reason and key is None):
+    error_code = (provider_reason or detail).partition(",")[0]
+    key = _REASONS.get(error_code)
+    is_untranslated_reason = bool(provider_reason) and key is None
+    if not detail or is_untranslated_reason:
         return detail
     return str(texts(language, "console")["online_payment"]["reasons"][key or "other"])

@@ -62,7 +62,10 @@ async def older_events_link(visitor: Visitor, series: str = "") -> str:
     """Return the URL of this page with the next older events in its menu, or "" if there are none."""
     scope, skip = visitor.request.scope, _skipped(visitor) + limits.RECENT_EVENTS
     past = past_events(await member_query(visitor, series), visitor.fmt.now_ms)
-    if scope["method"] == "POST" or not await visitor.console.queries.events(past, "", 1, skip):
+    if scope["method"] == "POST":
+        return ""
+    older_events = await visitor.console.queries.events(past, "", 1, skip)
+    if not older_events:
         return ""
     return f"{scope['path']}?{urlencode(visitor.query | {'older': str(skip)})}"
 

@@ -268,8 +268,9 @@ class Navigation:
 
     def apply_to_later(self, event: EventOut | None) -> Link | None:
         """Return the link that applies this occurrence's changes to later occurrences."""
-        # A series sells multi-visit passes in an event that is no occurrence.
-        if not (event and event.series and self._may_write) or event.ticket_types[0].pass_terms:
+        if not (event and event.series and self._may_write):
+            return None
+        if event.ticket_types[0].pass_terms:  # a series sells its passes in an event that is no occurrence
             return None
         href = f"/console/series/{event.series}/later?event={event.id}"
         return Link(self._text["later"]["change"], href, icon="copy", dialog=True)
@@ -315,7 +316,8 @@ class Navigation:
         hidden = _unused_tabs(event) - {current}
         for tab in ("", *_TABS):
             # Without write access, door staff see only the check-in tab, and viewers see all other tabs.
-            fits_role = tab == "door" if self._member.role is Role.DOOR else tab != "door"
+            is_check_in_tab = tab == "door"
+            fits_role = is_check_in_tab if self._member.role is Role.DOOR else not is_check_in_tab
             if tab not in hidden and (self._may_write or fits_role):
                 label = self._text["tabs"][tab or "overview"]
                 yield Link(label, f"{base_path}/{tab}".rstrip("/"), current=tab == current)

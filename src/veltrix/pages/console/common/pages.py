@@ -359,9 +359,9 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
             page = refused.render()
             return page if isinstance(page, HttpResponse) else await page
         except Problem as problem:
-            if not (form_args and is_fixable(problem)):
-                raise
-            return await _reopen(console, request, RefusedForm(problem, *form_args))
+            if form_args and is_fixable(problem):
+                return await _reopen(console, request, RefusedForm(problem, *form_args))
+            raise
         return response
 
     return handler
@@ -386,8 +386,8 @@ async def _act_on_series(visitor: Visitor) -> bool:
     to the series, so the page's handler needs no changes. Return False if the page does not support this, or
     if the series has no editable occurrence.
     """
-    # The path is /console/events/{id}/{page}.
     console = visitor.console
+    # The path is /console/events/{id}/{page}. The added "" stands in for a missing page.
     page = [*str(visitor.request.scope["path"]).split("/"), ""][4]
     if page not in SERIES_WIDE_PAGES:
         return page == "cover"  # the cover image needs only the id

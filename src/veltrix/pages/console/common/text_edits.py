@@ -114,11 +114,13 @@ async def review_translations(
         )
     for name, text, language in outdated:
         translation = typed_text(fields[name])
-        if translation and translation != typed_text(text.values[language]):
+        is_corrected = bool(translation) and translation != typed_text(text.values[language])
+        is_confirmed = bool(translation and fields.get(f"{name}.confirmed"))
+        if is_corrected:  # keep the correction for a day, in case the API refuses the form
             record_id, expires_ms = _input_id(event, text, language), now_ms + limits.DAY_MS
             typed = await records.get(event.organizer, record_id)
             await records.put(event.organizer, record_id, typed, translation, now_ms, expires_ms=expires_ms)
-        elif not (translation and fields.get(f"{name}.confirmed")):
+        elif not is_confirmed:
             await _set_aside(visitor, event, language, text.values[language])
             translation = ""
         text.translate(language, translation)

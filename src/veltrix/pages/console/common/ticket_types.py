@@ -228,7 +228,7 @@ def _steps(last: TicketTypeOut, previous: Mapping[str, TicketTypeOut]) -> tuple[
     """Return the price steps before `last`, earliest first. `previous` maps a key to the preceding step."""
     steps: list[TicketTypeOut] = []
     key = last.key
-    while key in previous and len(steps) < len(previous):
+    while key in previous and len(steps) < len(previous):  # the length check ends a cycle
         steps.insert(0, previous[key])
         key = previous[key].key
     return tuple(steps)

@@ -185,7 +185,8 @@ class SeriesAsEventApi(MemberApi):
 
     async def _change_all(self, patch: dict[str, Any], key: str, version: str | None) -> None:
         """Patch all occurrences. Values that were edited individually stay."""
-        if version not in (None, f'"{(await self.read(EventOut, self._alias_path)).version}"'):
+        current = await self.read(EventOut, self._alias_path)
+        if version is not None and version != f'"{current.version}"':  # `version` is an If-Match header
             raise Problem("precondition_failed")
         body = {"event": self.model.id, "patch": patch, "merge": True, "all_upcoming": True}
         await self.post(f"{self._whole_series.api_path}/changes", body, key=key)

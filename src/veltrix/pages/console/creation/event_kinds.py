@@ -96,9 +96,9 @@ class KindForm(Row):
     def product(self, result: str, **factors: int) -> str:
         """Return a summary that multiplies the factors. It omits a single host, room or place."""
         shown = (f"{{{name}}}" for name, count in factors.items() if count > 1 or name in ("days", "times"))
-        return self.summary(
-            f"{' × '.join(shown)} = {{{result}}}", **factors, **{result: prod(factors.values())}
-        )
+        pattern = " × ".join(shown) + " = {" + result + "}"  # each name in braces is a placeholder
+        counts = {**factors, result: prod(factors.values())}
+        return self.summary(pattern, **counts)
 
 
 def convert_legacy_rooms(fields: Fields) -> Fields:

@@ -55,10 +55,10 @@ class Basket:
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
         for ticket_type in spec.ticket_types:
-            # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
-            # instead of being sold in part.
             if ticket_type.hidden:
                 continue
+            # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
+            # instead of being sold in part.
             if not is_sold_now(spec, ticket_type, now_ms, free_by_pool) and not self._count(ticket_type):
                 continue
             steps = price_steps(spec, ticket_type.key)

@@ -93,6 +93,7 @@ class DoorPages(PageGroup):
                 event,
                 fields={"times": "1", "all_dates": visitor.query.get("all_dates", "")},
             )
+        # Any other value of `show` may be the id of a helper link.
         return await self._page(visitor, event, link=dialog)
 
     @console_page("GET", "/series/{series}/door", "seriesDoor", Scope.WRITE)
@@ -297,7 +298,7 @@ def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Sl
 def _answer_warning(visitor: Visitor, spec: EventSpec, ticket: CheckedIn) -> str:
     questions = (question for question in spec.form.questions if question.key in (ticket.unanswered or ()))
     labels = ", ".join(question.label.best(visitor.language) for question in questions)
-    return labels and visitor.text["doors"]["unanswered"].format(questions=labels)
+    return str(visitor.text["doors"]["unanswered"].format(questions=labels)) if labels else ""
 
 
 def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:

@@ -100,7 +100,8 @@ class _Group:
         """Return the entries from position `start` up to `end` in the merged list of events and series."""
         if start >= self.size:
             return []
-        # Even if all series come first, the skipped events lie before `start`.
+        # Merging the series in moves an event back by at most their number. Events before `skip` therefore
+        # cannot reach position `start`, and need not be read.
         skip = max(0, start - len(self.series))
         events = await read_events(visitor, self.query, end - skip, skip)
         return self._in_order([*events, *self.series])[start - skip : end - skip]

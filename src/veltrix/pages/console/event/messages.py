@@ -178,7 +178,8 @@ class MessagePages(PageGroup):
         # DELETE stops a message once sending has begun, and deletes it before that. Skip the request if
         # the form is stale, and the effect would not be the one that the member asked for.
         has_begun = message.status in ("sending", "sent")
-        if stopping == has_begun:
+        has_requested_effect = has_begun if stopping else not has_begun
+        if has_requested_effect:
             await visitor.api.delete(_path(visitor))
         base = f"/console/events/{visitor.event_id}/messages"
         if stopping:
@@ -442,11 +443,13 @@ def _by_field(faults: dict[str, str]) -> dict[str, str]:
     by_field = {}
     for pointer, text in faults.items():
         parts = pointer.removeprefix("query:").strip("/").split("/")
-        if parts[0] == "texts":
-            # For example, /texts/en/subject becomes subject.en.
-            name = ".".join([*parts[2:], *parts[1:2]]) if len(parts) > 2 else "texts"
-        else:
+        if parts[0] != "texts":
             name = parts[-1]
+        elif len(parts) > 2:  # /texts/en/subject becomes subject.en
+            _, locale, *text_path = parts
+            name = ".".join([*text_path, locale])
+        else:
+            name = "texts"
         by_field[name] = text
     return by_field
 

@@ -241,7 +241,8 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
         step_totals = [row for row in totals.tickets if row.ticket_type in stepped_type.keys]
         final_step = stepped_type.last
         taken, waiting = sum(row.taken for row in step_totals), sum(row.waiting for row in step_totals)
-        if not (step_totals and (taken or waiting or not is_over(final_step.closes_at, visitor.fmt.now_ms))):
+        has_ended_unsold = not (taken or waiting) and is_over(final_step.closes_at, visitor.fmt.now_ms)
+        if not step_totals or has_ended_unsold:
             continue
         sold_step_keys = {row.ticket_type for row in step_totals if row.taken} or {final_step.key}
         prices = (
@@ -281,7 +282,10 @@ async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: Even
 
 
 async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_ms: int) -> HttpResponse:
-    """Ask to confirm a cancellation, showing the refunds and any amount that is not sent automatically."""
+    """Ask to confirm a cancellation, showing the refunds and any amount that is not sent automatically.
+
+    `options` are the values and labels of the field `return_money` (see the module's docstring).
+    """
     path = f"/v1/events/{event.id}"
     question = _CANCEL_DATE if _is_occurrence(event) else "cancel_event"
     people = await count_recipients(visitor, event)
@@ -306,6 +310,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         if not options:
             fields, choice = fields | {"return_money": "1"}, "return_promised"  # the organizer has no choice
     elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
+        # A multi-day event is under way, so the organizer may refund only the remaining days.
         amount = visitor.fmt.money(impact.refund_minor, payment_totals.currency)
         options = [
             ("remaining", words["return_remaining"].format(money=amount, who=impact.refunded_registrations)),

@@ -100,7 +100,10 @@ class InvoiceSettingPages(PageGroup):
         # The API replaces all settings, so start from the saved ones and overwrite this form's fields.
         body = msgspec.structs.asdict(saved or InvoiceDetails(name=""))
         for name in _FIELDS_BY_PART.get(part, InvoiceDetails.__struct_fields__):
-            body[name] = name in fields if name in _CHECKBOX_FIELDS else fields.get(name, "").strip()
+            if name in _CHECKBOX_FIELDS:
+                body[name] = name in fields  # browsers submit only ticked checkboxes
+            else:
+                body[name] = fields.get(name, "").strip()
         body["country"] = body["country"] or _country_of(body["vat_id"])
         if part in ("", "vat") and (faults := await _vat_faults(visitor, body, saved)):
             return await _form(visitor, body, part, invalid_body(), faults)

@@ -142,8 +142,9 @@ def _body(fields: Fields, account: MailAccountOut | None) -> dict[str, object]:
         body["microsoft"] = {"tenant": "", "client_id": ""} | app
     if "host" in (imap := _filled(fields, "imap.", "host", "port", "security")):
         body["imap"] = imap
-    if not (body["password"] or (account and account.username)):
-        body.setdefault("username", "")
+    uses_login = body["password"] or (account and account.username)
+    if not uses_login:
+        body.setdefault("username", "")  # an omitted username would default to the sender's address
     return body
 
 

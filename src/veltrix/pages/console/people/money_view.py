@@ -122,6 +122,8 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
     voided = {(document.about, document.total_minor) for document in documents if document.cancels}
     # Each successive holder of a ticket is billed under a separate `order` id. `invoices.order` is the id for
     # which a new document would be issued.
+    # The last document of each order wins. Sorting puts valid ones last, and among them those without an
+    # address.
     latest_by_buyer = {
         document.order: document for document in sorted(documents, key=attrgetter("valid", "lacks_address"))
     }

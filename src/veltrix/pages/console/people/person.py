@@ -195,8 +195,7 @@ async def _confirmation(
     confirmation_name = _confirmation_name(order, fields, amount)
     if confirmation_name is None:
         return None
-    minor = {"cancel": balance.paid_minor, "enough": balance.due_minor}.get(action, amount) if balance else 0
-    money = visitor.fmt.money(abs(minor), balance.currency) if balance and isinstance(minor, int) else ""
+    money = _amount_at_stake(visitor, order, action, amount)
     choice, note, tickets = "", "", []
     # A refund of more than is owed needs further choices, such as the ticket that it applies to.
     if balance and order.is_active and isinstance(amount, int) and abs(amount) > (balance.refund_minor or 0):
@@ -240,6 +239,17 @@ async def _confirmation(
         note=note,
         tickets=tickets,
     )
+
+
+def _amount_at_stake(visitor: Visitor, order: Order, action: str, typed_amount: int | ParseFailure) -> str:
+    """Format the amount that a confirmation names; empty without a balance or a valid amount.
+
+    A cancellation names what was paid, and waiving the rest ("enough") names what is due.
+    """
+    if not (balance := order.payment):
+        return ""
+    minor = {"cancel": balance.paid_minor, "enough": balance.due_minor}.get(action, typed_amount)
+    return visitor.fmt.money(abs(minor), balance.currency) if isinstance(minor, int) else ""
 
 
 def _person_to_erase(order: Order, fields: Fields) -> ContactOut | AttendeeOut | None:
@@ -300,13 +310,12 @@ def _confirmation_name(order: Order, fields: Fields, amount: int | ParseFailure)
             received.amount_minor for received in payments if received.reference == fields.get("payment")
         )
         return "give_back" if isinstance(amount, int) and 0 < amount <= unrefunded_minor else None
-    if (
-        action == "cancel"
-        and fields.get("seat")
+    if action == "cancel" and fields.get("seat"):
         # Cancelling the only ticket cancels the order. A group's further tickets are `part_of` its first.
-        and [str(ticket.number) for ticket in order.tickets if not ticket.part_of] != [fields["seat"]]
-    ):
-        return "cancel_ticket"
+        ticket_numbers = [str(ticket.number) for ticket in order.tickets if not ticket.part_of]
+        is_only_ticket = ticket_numbers == [fields["seat"]]
+        if not is_only_ticket:
+            return "cancel_ticket"
     if action == "cancel" and balance and balance.paid_minor:
         return "cancel_paid_person"
     return f"{action}_person" if action in _ACTIONS_TO_CONFIRM else None

@@ -175,17 +175,16 @@ def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, in
         (ticket for ticket in order.registration.items if str(ticket.number) == fields.get("seat")), None
     )
     wants_addon = action == "addons" or bool(action == "move" and ticket and ticket.addon_to)
-    # A ticket can change only to a type that admits the same number of people.
     people_by_type = {ticket_type.key: ticket_type.admits for ticket_type in order.event.ticket_types}
     ticket_types = [
         ticket_type
         for ticket_type in order.event.ticket_types
-        if (ticket_type.addon_to is not None) == wants_addon
-        and ticket_type.key in prices
-        and (wants_addon or not ticket or ticket_type.admits == people_by_type[ticket.ticket_type])
-        # The ticket's current type is offered only so that its time slot can be changed.
-        and not (ticket and ticket_type.key == ticket.ticket_type and not ticket.slot)
+        if (ticket_type.addon_to is not None) == wants_addon and ticket_type.key in prices
     ]
+    if ticket and not wants_addon:  # a ticket can change only to a type that admits equally many people
+        ticket_types = [other for other in ticket_types if other.admits == people_by_type[ticket.ticket_type]]
+    if ticket and not ticket.slot:  # the current type is offered only so that the time slot can be changed
+        ticket_types = [other for other in ticket_types if other.key != ticket.ticket_type]
     current_slot = ticket.slot if ticket and action == "move" else UNSET
     # An exclusive slot has free places only for the order that booked it.
     own_slots = [own.slot for own in order.registration.items if own.status == "active" and not own.addon_to]

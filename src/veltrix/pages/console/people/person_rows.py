@@ -120,7 +120,7 @@ class PersonRows:
         for type_keys in wanted_types:
             if not any(ticket.ticket_type in type_keys for ticket in tickets):
                 return False
-        if filters.get("checked_in", checked_in) != checked_in:
+        if "checked_in" in filters and filters["checked_in"] != checked_in:
             return False
         return skips_answer_check or any(
             has_answer(ticket.answers or {}, question, answer) for ticket in tickets if not ticket.addon_to

@@ -70,6 +70,8 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     is_in_last_week = days_left < len(WEEKDAY_CODES)
     # Not every month has a fifth Tuesday, for example, so use the last one (-1) instead.
     nth_weekday = f"{-1 if is_after_28th else nth}{weekday}"
+    # The first and third, or the second and fourth, of this weekday in the month.
+    alternate_weekdays = f"1{weekday},3{weekday}" if nth % 2 else f"2{weekday},4{weekday}"
     weekdays = [day for day in WEEKDAY_CODES if fields.get(f"day.{day}")] or [weekday]
     positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
     nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
@@ -91,9 +93,7 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
         and f"{monthly};BYMONTHDAY={days_from_28th};BYSETPOS=-1",
         "month_week": f"{monthly};BYDAY={nth_weekday}",
         "month_last_week": is_in_last_week and not is_after_28th and f"{monthly};BYDAY=-1{weekday}",
-        # The first and third, or the second and fourth, of this weekday in the month.
-        "month_two_weeks": not is_after_28th
-        and f"{monthly};BYDAY={2 - nth % 2}{weekday},{4 - nth % 2}{weekday}",
+        "month_two_weeks": not is_after_28th and f"{monthly};BYDAY={alternate_weekdays}",
         "month_last_day": f"{monthly};BYMONTHDAY=-1",
         "month_last_workday": f"{monthly};BYDAY={_WORKDAYS};BYSETPOS=-1",
         # The next four choices use the positions, weekdays or day numbers entered in the form.

@@ -161,7 +161,8 @@ def _parse_times(fields: Fields, event: _EventJson) -> dict[str, str]:
     # Invalid times are passed on for the API to report.
     with suppress(ValueError, OverflowError, TypeError):
         start, end = map(datetime.fromisoformat, (times["starts_at"], times["ends_at"]))
-        if not event["days"] and start >= end == datetime.fromisoformat(event["ends_at"]):
+        is_end_unchanged = end == datetime.fromisoformat(event["ends_at"])
+        if not event["days"] and start >= end and is_end_unchanged:
             end += start - datetime.fromisoformat(event["starts_at"])
             times["ends_at"] = f"{end:%Y-%m-%dT%H:%M}"
     return times

@@ -56,7 +56,9 @@ class _TextForm:
 
     def _fields_of_types(self) -> Fields:
         """Return the fields of each ticket type. A sole ticket type has them only if they are in use."""
-        texts, link_types = self.edited.stored[_TYPE_INSTRUCTIONS], self.edited.stored["join_categories"]
+        texts = self.edited.stored[_TYPE_INSTRUCTIONS]
+        # The keys of the types whose holders get the link for joining: None means all, and [] means nobody.
+        link_types = self.edited.stored["join_categories"]
         has_several_types = len(self._keys) > 1
         fields = {
             f"{_TYPE_INSTRUCTIONS}/{key}": original_of(texts.get(key))

@@ -54,6 +54,7 @@ async def _ask_to_postpone(visitor: Visitor, fields: Fields, problem: Problem | 
 
 def _series_and_source(visitor: Visitor, event: EventOut, fields: Fields) -> tuple[str | None, str]:
     """Return the ids of the series and of the first event to move. The series is None if only one moves."""
+    # When a whole series is edited, `event.id` is the series' id, and `model` the occurrence that is shown.
     if isinstance(visitor.api, SeriesAsEventApi):
         return event.id, visitor.api.model.id
     return event.series if fields.get("later_dates") else None, event.id
@@ -82,7 +83,8 @@ async def read_impact(
     if not (patch or resumes) or not sets_only_times:
         return None
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
-    query = _new_times(event, patch) | ({"all_upcoming": "true"} if series == event.id else {})
+    is_whole_series = series == event.id
+    query = _new_times(event, patch) | ({"all_upcoming": "true"} if is_whole_series else {})
     try:
         return await visitor.api.read(
             RescheduleImpact, f"{path}/reschedule-impact", event=series and source, **query
@@ -100,7 +102,7 @@ async def ask_to_reschedule(
     confirmation_name = "later_dates" if fields.get("later_dates") else "move_event"
     if confirmation_name in fields.get("sure", ""):
         return None
-    # The kinds of dependent times that would move with the event.
+    # The kinds of dependent times that would move with the event and are worth a confirmation.
     kinds = {time.kind for time in impact.times} - {"reminder", "cancellation"}
     if event.status == "draft":
         kinds &= {"date"}
@@ -147,7 +149,8 @@ async def reschedule(
     body |= {name: name in fields for name in ("revalidate_tickets", "reopen", "open_sale_earlier")}
     series, source = _series_and_source(visitor, event, fields)
     if series:
-        change = {"event": source, "reschedule": body, "merge": True, "all_upcoming": series == event.id}
+        is_whole_series = series == event.id
+        change = {"event": source, "reschedule": body, "merge": True, "all_upcoming": is_whole_series}
         await visitor.api.post(f"/v1/series/{series}/changes", change, key=key)
     else:
         await visitor.api.post(f"/v1/events/{source}/reschedule", body, key=key)

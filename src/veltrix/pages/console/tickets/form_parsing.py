@@ -144,7 +144,8 @@ class TicketTypesParser:
         stored_days = {stored_step.key: stored_step.days or None for stored_step in self._event.ticket_types}
         for step in self.ticket_types:
             valid_days = step.get("days") or None
-            is_changed = form.text("seats_day") or stored_days.get(step["key"], ()) != valid_days
+            is_new = step["key"] not in stored_days
+            is_changed = form.text("seats_day") or is_new or stored_days[step["key"]] != valid_days
             is_at_venue = isinstance(step["pools"], list) and not takes_online_seat(step["pools"])
             if is_changed and is_for_people(step) and is_at_venue:
                 others = [pool for pool in step["pools"] if pool not in days]
@@ -248,9 +249,10 @@ class TicketTypesParser:
         shared_pool = self.pools.get(row.text("area") or seats_pool)
         if isinstance(capacity, int):
             capacity *= people_count
-            is_new_quantity = name == "seats" and row.prefix.startswith("t") and row.changed(name)
+            # A limit that is typed for a ticket type (a row "t") must be below the shared capacity.
+            is_new_type_limit = name == "seats" and row.prefix.startswith("t") and row.changed(name)
             shared_seats = shared_pool and shared_pool["capacity"]
-            if is_new_quantity and isinstance(shared_seats, int) and capacity >= shared_seats:
+            if is_new_type_limit and isinstance(shared_seats, int) and capacity >= shared_seats:
                 capacity = ParseFailure("beyond_seats", count=shared_seats)
         elif capacity is None:
             capacity = (

@@ -188,11 +188,11 @@ def _edited_row(row: Row, selected_keys: Container[str], edit: SeatEdit) -> Row:
         run = list(group)
         if is_selected:
             # A run that becomes wheelchair seating starts with a wheelchair space, which should lie at the
-            # aisle. So edit from right to left if only the right side is open. Each slice holds the run's
-            # neighbouring cell, or nothing at the end of the row.
-            has_aisle_right = not any(row.cells[len(cells) + len(run) :][:1])
-            has_seat_left = any(cells[-1:])
-            direction = -1 if has_aisle_right and has_seat_left else 1
+            # aisle. So edit from right to left if only the right side is open.
+            after_run = len(cells) + len(run)
+            left_neighbour = cells[-1] if cells else None
+            right_neighbour = row.cells[after_run] if after_run < len(row.cells) else None
+            direction = -1 if left_neighbour and not right_neighbour else 1
             run = list(_edited_run(filter(None, run[::direction]), edit))[::direction]
         cells += run
     return replace(row, cells=tuple(cells))

@@ -315,7 +315,9 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
 def _order_limit_for_group(event: EventOut, people: int) -> dict[str, int]:
     """Raise the order limit if no group ticket fits, or if the default limit allows only one."""
     limit = event.tickets_per_registration
-    if limit >= (2 * people if limit == limits.TICKETS_PER_REGISTRATION else people):
+    is_default_limit = limit == limits.TICKETS_PER_REGISTRATION
+    required_groups = 2 if is_default_limit else 1
+    if limit >= required_groups * people:
         return {}
     return {
         "seats_per_registration": min(people * _GROUP_TICKETS_PER_ORDER, limits.TICKETS_PER_REGISTRATION_MAX)

@@ -49,8 +49,11 @@ def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
 def expand_single_type_choice(submitted: Fields) -> Fields:
     """Convert a code's single ticket type choice (`c0.only`) into the equivalent checkbox field."""
     fields = {name: text for name, text in submitted.items() if not name.endswith(".only")}
-    chosen = {name.removesuffix("only"): key for name, key in submitted.items() if name not in fields and key}
-    return fields | {f"{prefix}for.{key}": "1" for prefix, key in chosen.items()}
+    for name, type_key in submitted.items():
+        if name.endswith(".only") and type_key:
+            row_name = name.removesuffix(".only")
+            fields[f"{row_name}.for.{type_key}"] = "1"
+    return fields
 
 
 def with_option(fields: Fields, option: str) -> tuple[Fields, str]:
@@ -83,8 +86,10 @@ def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str
     if action not in _MOVE_OFFSETS:
         raise Problem("not_found")
     rows = Row(fields, original={}).rows(row_name[0])
-    prefixes = [other.prefix for other in rows if other.text("key") not in hidden_keys - {row.text("key")}]
-    index = min(max(prefixes.index(row.prefix) + _MOVE_OFFSETS[action], 0), len(prefixes) - 1)
+    skipped_keys = hidden_keys - {row.text("key")}
+    prefixes = [other.prefix for other in rows if other.text("key") not in skipped_keys]
+    target_index = prefixes.index(row.prefix) + _MOVE_OFFSETS[action]
+    index = min(max(target_index, 0), len(prefixes) - 1)  # a row at either end stays there
     # Swap the sort positions (`place`) of the two rows.
     own = f"{row.prefix}place"
     other = f"{prefixes[index]}place"

@@ -37,6 +37,7 @@ def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> 
         return typed._replace(slot_fields=typed.slot_fields | {"closed": []})
     if not row.settings.closed and len(typed.starts_ms) >= len(row.slots):
         return typed
+    # Close the existing slots whose start, after any move, is not among the typed times.
     numbers = map(slot_number, row.slots)
     starts_ms = list(map(start_ms, row.slots)) if _stays_in_place(row, typed) else _moved_starts(row, typed)
     typed_ms = set(typed.starts_ms)
@@ -54,9 +55,12 @@ def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> 
         raise invalid_body(FieldFault("/times", "slots_missing", {"given": row.settings.key}))
     times = RowTimes.of(all_ms, typed.slot_fields["minutes"], first[_CLOCK])
     times.item_fields["day"] = typed.item_fields["day"]
-    if days_after_item_day != is_night(first[_CLOCK], day_start):
+    # Without `next_date`, the API assumes that a time at night is on the next date.
+    assumed_days_after = int(is_night(first[_CLOCK], day_start))
+    if days_after_item_day != assumed_days_after:
         times.item_fields["next_date"] = bool(days_after_item_day)
     times.slot_fields.update(day=typed.slot_fields["day"], closed=closed)
+    # A closed slot is surplus unless the organizer had explicitly cancelled it.
     cancelled = set(row.settings.closed).difference(row.settings.surplus)
     if surplus := [number for number in closed if number not in cancelled]:
         times.slot_fields["surplus"] = surplus

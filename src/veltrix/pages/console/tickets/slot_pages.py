@@ -333,6 +333,7 @@ async def _cancel_dialog(
         raise Problem("not_found")
     bookings = await _bookings(visitor, event, slots)
     refund_minor = sum(booking.refund_minor for booking in bookings)
+    parties = {(booking.slot, booking.registration) for booking in bookings}
     return visitor.page(
         "cancel_slots.html",
         problem,
@@ -343,11 +344,8 @@ async def _cancel_dialog(
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
         slots=slots,
         back=_path(event, row),
-        booked=len(
-            {(booking.slot, booking.registration) for booking in bookings}
-            if row.settings.exclusive
-            else bookings
-        ),
+        # Exclusive slots are booked by parties, and other slots by single tickets.
+        booked=len(parties) if row.settings.exclusive else len(bookings),
         mailed=_mail_hint(visitor, bookings),
         reasons=visitor.fault_texts(problem),
         refund=visitor.fmt.money(refund_minor, currency_of(event)) if refund_minor else "",

@@ -158,11 +158,10 @@ def sold_vat_choice(fields: Fields) -> dict[str, Any]:
 
 def _changes_vat(old: dict[str, Any], new: dict[str, Any]) -> bool:
     """Whether a ticket type gets other rates, or divides the same price differently among them."""
-    has_same_price = old["price"] == new["price"]
-    old_parts, new_parts = (
-        [(part["tax_percent"], has_same_price and part["amount_minor"]) for part in body["tax_parts"]]
-        for body in (old, new)
-    )
+    # A new price may come with new amounts for its parts, so then only their rates are compared.
+    compared = ("tax_percent", "amount_minor") if old["price"] == new["price"] else ("tax_percent",)
+    old_parts = [[part[name] for name in compared] for part in old["tax_parts"]]
+    new_parts = [[part[name] for name in compared] for part in new["tax_parts"]]
     return (old["tax_percent"], old_parts) != (new["tax_percent"], new_parts)
 
 

@@ -185,7 +185,8 @@ class TicketsView:
         requested = form_row.text("options").split()
         checked_types = [name for name in self.names if form_row.text(f"for.{name}")]
         # The option `for` selects ticket types. A code for a single type uses the field `only` instead.
-        used_options = {"for"} if len(checked_types) > (0 if letter == "x" else 1) else set()
+        needs_type_checkboxes = bool(checked_types) if letter == "x" else len(checked_types) > 1
+        used_options = {"for"} if needs_type_checkboxes else set()
         if any(form_row.text(f"day.{day}") for day in self.days) or f"{form_row.prefix}days" in faults:
             used_options.add("days")
         if self._event.hall and parse_hall(self._event.hall).tables:  # tables are often sold as a whole

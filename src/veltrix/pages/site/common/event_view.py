@@ -413,8 +413,11 @@ def _max_tickets(
     return max(1, min(upper_bounds))
 
 
-_TERM_PATTERN: Final = re.compile(r"([a-z]+|\.[a-z0-9_-]{1,64})=([0-9a-f]{12})(?:-([0-9]{1,15})([A-Z]{3}))?")
-"""One term of a fingerprint. The groups are its name, hash, price and currency."""
+_TERM_PATTERN: Final = re.compile(
+    r"(?P<name>[a-z]+|\.[a-z0-9_-]{1,64})=(?P<hash>[0-9a-f]{12})"
+    r"(?:-(?P<price>[0-9]{1,15})(?P<currency>[A-Z]{3}))?"
+)
+"""One term of a fingerprint. Only ticket types have a price, and their hash is that of their title."""
 _FINGERPRINT_MAX_CHARS: Final = 16_384
 
 
@@ -449,12 +452,12 @@ def describe_changes(
         "when": fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms()),
         "where": venue,
     }
-    seen_terms = {match[1]: match for match in _TERM_PATTERN.finditer(seen[:_FINGERPRINT_MAX_CHARS])}
-    current_terms = {match[1]: match for match in _TERM_PATTERN.finditer(terms)}
+    seen_terms = {match["name"]: match for match in _TERM_PATTERN.finditer(seen[:_FINGERPRINT_MAX_CHARS])}
+    current_terms = {match["name"]: match for match in _TERM_PATTERN.finditer(terms)}
     sentences = [
         page_texts[f"changed_{name}"].format_map(current_texts)
         for name in ("title", "when", "where", "description")
-        if name in seen_terms and seen_terms[name][2] != current_terms[name][2]
+        if name in seen_terms and seen_terms[name]["hash"] != current_terms[name]["hash"]
     ]
     for ticket_type in spec.ticket_types:
         old, new = seen_terms.get(f".{ticket_type.key}"), current_terms.get(f".{ticket_type.key}")
@@ -462,11 +465,11 @@ def describe_changes(
             continue
         title = ticket_type.title.best(language)
         price = fmt.price(ticket_type.price_minor, ticket_type.currency)
-        # In a match, group 2 is the title's hash, 3 the price and 4 the currency.
-        if old[2] != new[2]:
+        if old["hash"] != new["hash"]:
             sentences.append(page_texts["changed_ticket"].format(ticket=title))
-        if old[4] in MINOR_DIGITS and old.groups()[2:] != new.groups()[2:]:
-            old_price = fmt.price(int(old[3]), old[4])
+        has_new_price = old.group("price", "currency") != new.group("price", "currency")
+        if old["currency"] in MINOR_DIGITS and has_new_price:
+            old_price = fmt.price(int(old["price"]), old["currency"])
             sentences.append(page_texts["changed_price"].format(ticket=title, price=price, before=old_price))
     return sentences
 

@@ -103,6 +103,7 @@ SECURITY_HEADERS: Final[Headers] = [
     (b"x-frame-options", b"DENY"),
     (b"cross-origin-opener-policy", b"same-origin"),
 ]
+_FRAMING_HEADERS: Final = (b"content-security-policy", b"x-frame-options")
 EMBED_PATH_PREFIX: Final = "/embed/"
 """The path prefix of pages that other websites may embed in a frame."""
 
@@ -491,9 +492,6 @@ def security_headers(request: HttpRequest) -> Headers:
         (b"content-security-policy", policy),
         *(header for header in SECURITY_HEADERS if header[0] not in _FRAMING_HEADERS),
     ]
-
-
-_FRAMING_HEADERS: Final = (b"content-security-policy", b"x-frame-options")
 
 
 def _accepted_languages(request: HttpRequest) -> tuple[str, ...]:

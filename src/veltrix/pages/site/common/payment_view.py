@@ -200,12 +200,13 @@ def _reassigned_minor(before: Registration, after: Registration, holder: Stateme
     if not (before.account and after.account):
         return 0
     payment_ids = {line.payment.id for line in holder.payments}
+    # By ticket number, the holder's money that pays its price afterwards, minus the amount before.
     gains = Counter[int]()
     for sign, account in ((-1, before.account), (1, after.account)):
         for funds in account.funds:
             if funds.pot is Pot.PRICE and funds.payment in payment_ids:
                 gains[funds.ticket_number] += sign * funds.amount_minor
-    return (+gains).total()
+    return sum(gain for gain in gains.values() if gain > 0)
 
 
 def describe_cancellation(

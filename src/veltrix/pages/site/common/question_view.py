@@ -81,7 +81,8 @@ def _hints(question: Question, language: str) -> Iterator[str]:
             if bound is not None
         }
         if bounds:
-            yield words["_".join((name, *bounds))].format_map(bounds)
+            text_key = "_".join((name, *bounds))  # such as "age_least" or "number_least_most"
+            yield words[text_key].format_map(bounds)
     if question.kind is QuestionKind.PERMISSION:
         yield texts(language, "pages")["permission_hint"]
     if question.kind is QuestionKind.FILE:

@@ -422,6 +422,8 @@ class RegistrationViewBuilder:
     def _missing_answers(self) -> list[str]:
         """The labels of the required questions, other than uploads, that the reader still has to answer."""
         data = self._personal_data
+        # An attendee with separate personal data (`data.tickets`) answers for their own ticket. The contact,
+        # for whom `_only_ticket` is None, answers all other questions.
         return [
             question.label.best(self._language)
             for question, number in missing_answers(self._event, self._registration, data, self._fmt.now_ms)
@@ -440,9 +442,12 @@ class RegistrationViewBuilder:
                 continue
             label, key = question.label.best(self._language), question.key
             per_ticket = question.scope is QuestionScope.TICKET
-            if only_ticket is not None or not per_ticket:
-                if per_ticket or only_ticket is None or key in person.answers:
-                    yield PermissionView(key, label, person.answers.get(key) is True)
+            is_attendee = only_ticket is not None
+            # An attendee sees a question about the whole order only if they have answered it themselves.
+            if is_attendee and not per_ticket and key not in person.answers:
+                continue
+            if is_attendee or not per_ticket:
+                yield PermissionView(key, label, person.answers.get(key) is True)
                 continue
             answers_by_index = dict(enumerate(person.ticket_answers))
             for index, ticket in registration.indexed(registration.tickets()):
@@ -543,9 +548,10 @@ class RegistrationViewBuilder:
         """Whether the reader may cancel this ticket or add-on, or all tickets for None."""
         order = self._registration
         verdict = judge_return(self._event.spec, order, ticket, self._now_ms, self._returned_by)
-        return verdict.is_offered and bool(
-            ticket or verdict.numbers >= {item.number for item in order.tickets()}
-        )
+        if not verdict.is_offered:
+            return False
+        # The whole order can be cancelled only if every ticket can.
+        return ticket is not None or verdict.numbers >= {item.number for item in order.tickets()}
 
     def _ticket_view(self, index: int, ticket: Ticket) -> TicketView:
         registration, event = self._registration, self._event
@@ -570,11 +576,11 @@ class RegistrationViewBuilder:
             index, ticket, is_valid=is_valid and ticket.admits
         )
         group = registration.group_of(ticket)
-        is_cancellable_alone = (
-            len(group) == 1
-            if self._only_ticket
-            else not ticket.part_of and len(registration.tickets_and_donations()) > len(group)
-        )
+        if self._only_ticket:  # an attendee cannot cancel for a whole group
+            is_cancellable_alone = len(group) == 1
+        else:  # a group is cancelled through its first ticket, and only if the order has other items
+            has_other_items = len(registration.tickets_and_donations()) > len(group)
+            is_cancellable_alone = not ticket.part_of and has_other_items
         transferred = ticket.passed_on is not UNSET
         ended_key = "ticket_passed_on" if transferred else "ticket_cancelled"
         return TicketView(

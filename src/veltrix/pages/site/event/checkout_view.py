@@ -284,6 +284,7 @@ class Checkout:
         """Why this selection cannot be ordered; empty if it can."""
         if not self._tickets:
             return str(self._text["no_ticket"])
+        # The count is clamped to one above the limit, so that exceeding the limit can be noticed.
         if (
             "s0.category" in self.values
             and requested_ticket_count(self.values, self._max_items + 1) > self._max_items
@@ -358,7 +359,8 @@ class Checkout:
 
     def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
         step_keys = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
-        next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == step_keys[1:2]), None)
+        next_step_key = step_keys[1] if len(step_keys) > 1 else None
+        next_step = next((ticket for ticket in self.page.tickets if ticket.key == next_step_key), None)
         note = ticket_type.note
         max_quantity = self.page.tickets_max if ticket_type.admits else self._spec.tickets_per_registration
         if ticket_type.offer is TicketTypeAvailability.FREE and (

@@ -408,6 +408,7 @@ class EventPages:
         obstacle = checkout.obstacle if step == _DETAILS and not (page_view.closed or code.is_new) else ""
         has_form = checkout.is_one_step and not _shows_seats_only(request)
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
+        # The event page's own form is enough, unless a further ticket needs input.
         if has_form and not any(form.asks for form in checkout.tickets[1:]):
             is_details = False
         free_seats_cap = None if _shows_seats_only(request) else free_seats_display_cap(view.event.spec)

@@ -71,7 +71,8 @@ class EventPreloader:
         """
         open_ids = await self._queries.open_event_ids(limits.EVENTS_PRELOADED_MAX)
         organizers = set[str]()
-        for event_id in sorted(outdated | (self._loaded.keys() ^ open_ids)):
+        newly_opened_or_closed = set(self._loaded).symmetric_difference(open_ids)
+        for event_id in sorted(outdated | newly_opened_or_closed):
             if (previous := self._loaded.get(event_id)) is not None:
                 organizers.add(previous.event.organizer)
             view = None

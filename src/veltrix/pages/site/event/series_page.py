@@ -240,8 +240,10 @@ class SeriesPages:
         """Template variables for the calendar of the requested month, by default that of the next free
         occurrence."""
         months = [occurrence.starts[:7] for occurrence in upcoming]
-        default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
-        default_month = next_events[0].event.spec.planned_start[:7] if next_events else default_month
+        if next_events:
+            default_month = next_events[0].event.spec.planned_start[:7]  # YYYY-MM
+        else:
+            default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
         month = requested_month(request) or default_month
         in_month = [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)]
         return {

@@ -343,17 +343,16 @@ class OrderPageBuilder:
             )
         if not (booking and booking.due):
             return single_date_request
-        if (
-            single_date_request
-            and (single_date_request.transfer or single_date_request.online)
-            and not (booking.transfer or booking.pay_button_label)
-        ):
+        is_date_payable = single_date_request and (single_date_request.transfer or single_date_request.online)
+        is_booking_payable = booking.transfer or booking.pay_button_label
+        if is_date_payable and not is_booking_payable:
             return single_date_request
         sentence = text["money_due_all_at_door" if at_door else "money_due_all"].format(amount=booking.due)
         if booking.pay_button_label or not (payment and payment.online):
             return PaymentRequest(
                 booking.due, sentence, booking.transfer, booking.pay_button_label, booking.payer_link
             )
+        # The booking cannot be paid online as a whole, so the button pays only this date.
         online = text["pay_now"].format(amount=payment.due)
         return PaymentRequest(booking.due, sentence, booking.transfer, online, link)
 

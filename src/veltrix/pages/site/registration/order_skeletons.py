@@ -284,7 +284,8 @@ def _account_shape(account: Account, first_number: int, event: Event) -> object:
         (
             _payment_key(payment),
             payment.payer == account.order,
-            payment.reference == payment.id or payment.reference,
+            # A reference that only repeats the id is replaced by True, because ids differ between orders.
+            True if payment.reference == payment.id else payment.reference,
             _round_to_minute(payment.at_ms, event),
         )
         for payment in account.payments

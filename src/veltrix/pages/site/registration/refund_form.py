@@ -60,6 +60,7 @@ class RefundFormLoader:
         """Return the form for the refund that most urgently needs an account, or None if the visitor would
         get no refund by bank transfer.
         """
+        # Each candidate is a registration, and whether the visitor holds it.
         candidates = [(part.registration, False) for part in transferred if _needs_account(part)]
         is_contact = access.ticket_number is None and access.former_holder is None
         own_occurrences = (

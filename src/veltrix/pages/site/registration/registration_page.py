@@ -587,7 +587,9 @@ class RegistrationPages:
             return ""
         if action == "invoice":
             return str(texts(self._pages.language(request), "invoices")["page"]["done"])
-        return text.get(f"done_{action}", "") if _STATUS_AFTER_ACTION.get(action, status) is status else ""
+        if action in _STATUS_AFTER_ACTION and status is not _STATUS_AFTER_ACTION[action]:
+            return ""
+        return str(text.get(f"done_{action}", ""))
 
     def _cancellation_message(self, request: HttpRequest, access: RegistrationAccess, ticket: Ticket) -> str:
         """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its

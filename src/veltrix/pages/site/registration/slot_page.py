@@ -281,7 +281,8 @@ def _slot_groups(
         return []
     # Leave out the item's own place and the order's exclusive slots, so that they do not appear full.
     taken = Counter(view.slots_taken) - Counter(current_slots if has_place else ())
-    for key in exclusive_slot_keys(spec).intersection(own.slot for own in order.tickets() if has_place):
+    own_slot_keys = [own.slot for own in order.tickets()] if has_place else []
+    for key in exclusive_slot_keys(spec).intersection(own_slot_keys):
         del taken[key]
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
     if changed_item is ticket:

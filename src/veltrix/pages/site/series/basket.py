@@ -212,10 +212,9 @@ class Basket(Checkout):
         for date in self.dates:
             shown_terms, *shown_steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_SEPARATOR)
             # "1" only selects the date, and records no terms to compare.
-            if shown_terms not in (
-                "1",
-                _encode_start_and_prices(date.view.event.spec),
-            ) or shown_steps not in ([], date.steps):
+            if shown_terms not in ("1", _encode_start_and_prices(date.view.event.spec)):
+                return False
+            if shown_steps and shown_steps != date.steps:
                 return False
         if self.is_course and len(chosen_events(self.values)) != len(self.dates):
             return False

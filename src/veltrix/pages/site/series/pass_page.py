@@ -284,7 +284,8 @@ class PassSections:
             if view is None or view.event.status is not EventStatus.OPEN or view.waiting:
                 continue
             spec = view.event.spec
-            in_validity = max(now_ms, begins_ms) <= known_or(spec.starts_ms(), until_ms) < until_ms
+            starts_ms = known_or(spec.starts_ms(), until_ms)  # an unknown start counts as too late
+            in_validity = max(now_ms, begins_ms) <= starts_ms < until_ms
             on_sale = not spec.windows or any(window.contains(now_ms) for window in spec.windows)
             if in_validity and on_sale and free_seats_for(view, type_key):
                 offers.append(view)

@@ -33,6 +33,8 @@ from veltrix.services.notification.sender import NoMessage
 
 UNREADABLE: Final = NoMessage(NoticeStatus.DEAD, "the stored mail cannot be decrypted")
 _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
+# The first group of the next three patterns is kept. The rest of each match is what `with_sender` replaces:
+# the From address, the domain of the Message-ID, and the base64 content of a calendar attachment.
 _FROM: Final = re.compile(rb"^(From: (?:(?:.|\r\n[ \t])*<)?)[^\s<>]+(?=>?\r$)", re.MULTILINE)
 _MESSAGE_ID: Final = re.compile(rb"^(Message-ID:\s+<[^@>]*@)[^>]*", re.MULTILINE)
 # Mail text cannot fake a match: boundaries begin with "=_" or "==", which quoted-printable never contains.

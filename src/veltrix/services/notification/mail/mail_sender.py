@@ -240,7 +240,8 @@ async def _suppressed_categories(
                 (address_hash, ""),
                 len(CATEGORIES) + 2,  # row limit, with two more for "all mail" and invitations
             )
-            reasons = set(USER_CHOSEN_REASONS if spelling_index else Reason)
+            is_canonical_spelling = spelling_index == 0
+            reasons = set(Reason if is_canonical_spelling else USER_CHOSEN_REASONS)
             if _is_mandatory_draw_mail(content):
                 reasons.remove(Reason.MANUAL)
             categories |= {

@@ -405,11 +405,11 @@ class PreparedTemplate:
 
     def _time_values(self) -> dict[str, object]:
         spec = self._shown_spec
-        when = spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone
-        starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
+        starts_ms, ends_ms, zone = spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone
+        starts, ends = format_iso_local(starts_ms, zone), format_iso_local(ends_ms, zone)
         return {
             "when": format_event_span(spec, self.language),
-            "zone": zone_label(*when),
+            "zone": zone_label(starts_ms, ends_ms, zone),
             "date": starts[:10],
             "time": starts[11:16],
             "end_date": ends[:10],

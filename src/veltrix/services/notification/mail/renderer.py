@@ -393,7 +393,8 @@ def _variant(
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
-    if any(holder := data.holder_details()):
+    holder = data.holder_details()
+    if any(holder):  # at least one of its fields is set
         variant = variant._replace(holder=holder, has_new_join_url=changes_only_join_url(data.fact))
     if any(ticket.is_paid_elsewhere for ticket in registration.priced_units(with_ended=True)):
         variant = variant._replace(paid_elsewhere=True)
@@ -534,8 +535,9 @@ def _moved_from(fact: Fact) -> str:
     """Return an occurrence's previous start time if this fact moved it, otherwise an empty string."""
     series = None if fact.event_after is None else fact.event_after.spec.series
     # The reason of an event change lists the names of the changed fields.
-    moved = series is not None and "starts_local" in (fact.reason or "").split(",")
-    return series.moved_from or "" if series is not None and moved else ""
+    if series is None or "starts_local" not in (fact.reason or "").split(","):
+        return ""
+    return series.moved_from or ""
 
 
 def _details(kind: NoticeKind, data: NoticeData) -> Details:
@@ -645,7 +647,8 @@ def _undiscounted_price_minor(ticket: Ticket, spec: EventSpec) -> int:
         return 0
     full_minor = ticket_type.price_minor
     # The organizer may have changed code or price since.
-    return full_minor if discount_code.discount.applied(full_minor) == ticket.price_minor < full_minor else 0
+    discount_explains_price = discount_code.discount.applied(full_minor) == ticket.price_minor
+    return full_minor if discount_explains_price and ticket.price_minor < full_minor else 0
 
 
 def _has_addon_status(ticket: Ticket, status: AddOnStatus) -> bool:

@@ -363,6 +363,8 @@ class TicketLines:
             line = self._sums.get((label, minor, currency))
             if line is None:
                 line = self._sums[label, minor, currency] = Lines()
+                # HTML always formats the amount for a column. Plain text does so only in an itemized list,
+                # so it is rendered separately.
                 plain = Lines()
                 template = self._texts.total(self._language, label)
                 plain.add(template, total=self._fmt.money(minor, currency, column=self._itemized))

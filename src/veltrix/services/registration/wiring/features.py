@@ -534,6 +534,7 @@ class Features:
         self.tasks = self._build_tasks(base)
 
     def _build_payments(self, base: Foundation) -> OnlinePayments:
+        """Set `online_payments`, `payment_takeover` and `unaccounted`, and return the first."""
         self.online_payments = payments = _online_payments(base, self.mails)
         stores = base.stores.unaccounted, base.stores.retries
         pauses = SalesPauses(base.ports.queries, base.event_cache, base.system_commands, base.stores.restores)
@@ -542,6 +543,7 @@ class Features:
         return payments
 
     def _build_copier(self, base: Foundation) -> RecordCopier:
+        """Set `messages` and `print_designs`, and return the copier that uses them."""
         ports = base.ports
         self.messages = message_sender(base, self.jobs.runner)
         self.print_designs = PrintDesigns(
@@ -563,6 +565,7 @@ class Features:
         )
 
     def _build_tasks(self, base: Foundation) -> TaskParts:
+        """Set `repairs`, and return the organizers' to-do list, which reports on them."""
         self.repairs = RepairParts(base, self.jobs.runner, self.series.follower)
         return TaskParts(
             base,

@@ -26,8 +26,9 @@ def choice_refused(context: Context, body: Register) -> StepResult | None:
     if body.addons is UNSET and context.event_state.always_offers(body.ticket_types):
         return None
     spec = context.event.spec
-    off_sale: str | None = None
+    off_sale_key: str | None = None
     type_keys = body.ticket_types
+    # An add-on may also have been requested, wrongly, among the tickets. The loop detects that.
     has_no_addons = body.addons is UNSET
     if body.addons is not UNSET:
         type_keys = (*type_keys, *(addon.ticket_type for addon in body.addons))
@@ -36,10 +37,10 @@ def choice_refused(context: Context, body: Register) -> StepResult | None:
         if ticket_type is None:
             return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
         if context.by_registrant and not on_sale(context, ticket_type):
-            off_sale = key
+            off_sale_key = key
         has_no_addons = has_no_addons and ticket_type.addon_to is None
-    if off_sale is not None:
-        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
+    if off_sale_key is not None:
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {off_sale_key!r} is not on sale now")
     if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
         return refused(
             Refusal.PARTY_TOO_LARGE,
@@ -89,10 +90,14 @@ def move_conflict(context: Context, registration: Registration, item: Ticket, ke
     ticket.
     """
     if item.addon is not UNSET:
-        number = item.addon.ticket
-        ticket = next(each.ticket_type for each in registration.items if each.number == number)
-        others = [each.ticket_type for each in addon_tickets(registration, number) if each is not item]
-        return addon_conflict(context, ticket, others, key)
+        admission_number = item.addon.ticket
+        admission_type = next(
+            each.ticket_type for each in registration.items if each.number == admission_number
+        )
+        others = [
+            each.ticket_type for each in addon_tickets(registration, admission_number) if each is not item
+        ]
+        return addon_conflict(context, admission_type, others, key)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
     spec = context.event.spec

@@ -38,19 +38,19 @@ def register(context: Context, body: Register) -> StepResult:
     result = since_4.register(context, body)
     if body.booking is UNSET and body.visit is UNSET:
         return result
-    may_transfer = not context.by_registrant or (
+    may_pay_by_transfer = not context.by_registrant or (
         body.course is True and context.state.rules_version >= COURSE_BY_TRANSFER
     )
     if any(fact.kind is FactKind.REGISTRATION_WAITLISTED for fact in result.facts):
         result = since_4.newcomer_refused(context, body, refused(Refusal.FULL, "there is no room"))
-    elif not may_transfer and any(_by_transfer(fact.registration) for fact in result.facts):
+    elif not may_pay_by_transfer and any(_by_transfer(fact.registration) for fact in result.facts):
         why = "several dates are paid online or at the door"
         result = since_4.newcomer_refused(context, body, refused(Refusal.PAYMENT_REFUSED, why))
     if body.booking is UNSET:
         return result
     (fact,) = result.facts
     newcomer = fact.registration
-    assert newcomer is not None, "somebody asked for it"
+    assert newcomer is not None, "a fact of registering has a registration"
     newcomer.booking = body.booking
     if result.refusal is not None:
         return result
@@ -87,5 +87,5 @@ def cancel(context: Context, body: Cancel) -> StepResult:
 
 
 def is_incomplete(registration: Registration) -> bool:
-    """Whether it waits for the dates that it was booked with."""
+    """Whether the registration is held until the other dates of its booking have seats and are paid."""
     return registration.booking is not UNSET and registration.status is RegistrationStatus.HELD

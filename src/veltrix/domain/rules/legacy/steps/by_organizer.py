@@ -51,10 +51,12 @@ def with_address(context: Context, body: Transfer, registration: Registration) -
     after = after_change(
         context, registration, person=body.person, payload=body.payload, holder=registration.holder + 1
     )
-    friends = body.friends or ()
+    guest_ticket_numbers = body.friends or ()
     after.items = tuple(
         replace(ticket, holder=ticket.holder + 1)
-        if ticket.payload is None and ticket.checked_in_ms is None and ticket.number not in friends
+        if ticket.payload is None
+        and ticket.checked_in_ms is None
+        and ticket.number not in guest_ticket_numbers
         else ticket
         for ticket in registration.items
     )

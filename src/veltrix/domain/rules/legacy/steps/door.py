@@ -30,7 +30,7 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
         return scanned
     registration, ticket = scanned
     max_visits = 1  # 0 means unlimited
-    key = ""
+    key = ""  # the list key of a check-in for the whole event
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
     if body.list_key is not UNSET:
         key = body.list_key
@@ -43,6 +43,7 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
             return refused(Refusal.LIST_NOT_OPEN, f"{key!r} does not admit anybody at this time")
         max_visits = check_in_list.times
     earlier_visits = next((each for each in ticket.visits or () if each.list_key == key), None)
+    # A check-in without a list and a device is stored only as `checked_in_ms`.
     if earlier_visits is None and body.list_key is UNSET and ticket.checked_in_ms is not None:
         earlier_visits = Visits(key, 1, ticket.checked_in_ms)
     if body.undo:

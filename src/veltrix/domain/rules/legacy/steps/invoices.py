@@ -97,7 +97,8 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     after = after_change(context, registration)
     others = _OtherDates(body.others or (), body.others_paid_minor or 0)
     head = _Header(body.prefix, body.language, after.holder, body.payload, others, body.elsewhere or ())
-    if corrects:  # the first one is that of the order
+    if corrects:
+        # Address the holder of the last invoice, or the original buyer (holder 1) if there is no invoice.
         holder = registration.invoices[-1].holder if registration.invoices else 1
         head = replace(head, holder=holder, elsewhere=passed_tickets(registration))
     _issue(context.event_state, after, context.now_ms, head, context.state.rules_version)
@@ -115,9 +116,9 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
     after = fact.registration
     if after is None:
         return
-    known = event.registrations.get(after.id)
-    if known is not None and len(known.invoices or ()) > len(after.invoices or ()):
-        after.invoices = known.invoices  # an earlier fact of this decision wrote or corrected it
+    stored = event.registrations.get(after.id)
+    if stored is not None and len(stored.invoices or ()) > len(after.invoices or ()):
+        after.invoices = stored.invoices  # an earlier fact of this decision wrote or corrected it
         after.invoice_wish = UNSET
     if after.invoices is UNSET:
         _issue_requested(event, after, now_ms, rules_version)
@@ -129,12 +130,12 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
         return
     others = _NO_OTHER_DATES if last.cancels or rules_version >= CORRECTED_ON_REQUEST else _copied_lines(last)
     charged = invoice_lines(event.event, after, last.language, rules_version)
-    same = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
-    if not same or (rules_version >= KEPT_IN_PART and _wrongly_says_paid(fact, after, last)):
-        head = _Header(
+    is_up_to_date = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
+    if not is_up_to_date or (rules_version >= KEPT_IN_PART and _wrongly_says_paid(fact, after, last)):
+        header = _Header(
             last.prefix, last.language, last.holder, others=others, elsewhere=passed_tickets(after)
         )
-        _issue(event, after, now_ms, head, rules_version)
+        _issue(event, after, now_ms, header, rules_version)
 
 
 def _copied_lines(last: Invoice) -> _OtherDates:
@@ -158,9 +159,9 @@ def _wrongly_says_paid(fact: Fact, after: Registration, last: Invoice) -> bool:
 
 
 def _issue_requested(event: EventState, after: Registration, now_ms: int, rules_version: int) -> None:
-    """Write the invoice that somebody asked for when they registered, once they have to pay or have paid.
+    """Issue the invoice that was requested at registration, once the buyer has to pay or has paid.
 
-    An online payment that nobody completes needs none. The next holder gets none: they did not ask.
+    An unfinished online payment is not invoiced. A ticket transfer discards the request.
     """
     wish, payment = after.invoice_wish, after.payment
     if wish is UNSET or wish.together:
@@ -187,26 +188,33 @@ def pass_on_invoice(result: StepResult) -> None:
     received = next((fact for fact in result.facts if fact.kind is FactKind.REGISTRATION_RECEIVED), None)
     if given is None or given.previous is None or received is None or received.registration is None:
         return
-    before, new = given.previous, received.registration
-    invoice, ticket = open_invoice(before), given.ticket_number
+    before, new_registration = given.previous, received.registration
+    invoice, number = open_invoice(before), given.ticket_number
     if invoice is None:
         return
-    going = [item for item in before.items if item.active and item.number == ticket]
-    going += [item for item in before.items if item.active and item.addon and item.addon.ticket == ticket]
-    numbers = {old.number: ticket.number for old, ticket in zip(going, new.items, strict=True)}
+    transferred_items = [item for item in before.items if item.active and item.number == number]
+    transferred_items += [
+        item for item in before.items if item.active and item.addon and item.addon.ticket == number
+    ]
+    new_numbers = {
+        old.number: ticket.number
+        for old, ticket in zip(transferred_items, new_registration.items, strict=True)
+    }
     lines = tuple(
         replace(
             line,
             ticket_numbers=tuple(
-                numbers[ticket_number] for ticket_number in line.ticket_numbers if ticket_number in numbers
+                new_numbers[ticket_number]
+                for ticket_number in line.ticket_numbers
+                if ticket_number in new_numbers
             ),
         )
         for line in invoice.lines
-        if not numbers.keys().isdisjoint(line.ticket_numbers)
+        if not new_numbers.keys().isdisjoint(line.ticket_numbers)
     )
     if lines:
         payload = payload_of(before)
-        new.invoices = (replace(invoice, lines=lines, payload=payload, received=True, holder=0),)
+        new_registration.invoices = (replace(invoice, lines=lines, payload=payload, received=True, holder=0),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,19 +232,20 @@ class _Header:
     elsewhere: Sequence[int] = ()
 
 
-def _issue(event: EventState, after: Registration, now_ms: int, head: _Header, rules_version: int) -> None:
+def _issue(event: EventState, after: Registration, now_ms: int, header: _Header, rules_version: int) -> None:
     """Cancel the valid invoice, if any, and issue a new one if there is something to charge."""
     spec = event.event.spec
     documents = list(after.invoices or ())
     number = event.counters.last_invoice + 1
     date = _local_date(spec, now_ms)
     valid_invoice = open_invoice(after)
-    lines = invoice_lines(event.event, after, head.language, rules_version)
-    others = head.others
-    before = documents if rules_version >= AFTER_GIVING_BACK else []
-    lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), before)
+    lines = invoice_lines(event.event, after, header.language, rules_version)
+    others = header.others
+    documents_with_fee_dates = documents if rules_version >= AFTER_GIVING_BACK else []
+    lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), documents_with_fee_dates)
     if rules_version >= IN_PARTS:
-        lines, valid_invoice = without_tickets(lines, head.elsewhere), _part_of(valid_invoice, head.elsewhere)
+        lines = without_tickets(lines, header.elsewhere)
+        valid_invoice = _part_of(valid_invoice, header.elsewhere)
     if valid_invoice is not None:
         cancellation = replace(
             valid_invoice, number=number, date=date, cancels=True, about=valid_invoice.name
@@ -255,19 +264,19 @@ def _issue(event: EventState, after: Registration, now_ms: int, head: _Header, r
         documents.append(
             Invoice(
                 number,
-                head.prefix,
+                header.prefix,
                 date,
                 after.items[0].currency,
                 lines,
-                spec.title.best(head.language),
+                spec.title.best(header.language),
                 starts,
                 ends,
-                head.language,
-                head.holder,
+                header.language,
+                header.holder,
                 paid_minor,
                 UNSET if due_ms is None else _local_date(spec, due_ms),
                 about=UNSET if replaced is None else replaced.about,
-                payload=head.payload,
+                payload=header.payload,
                 version=after.version,
                 others_paid_minor=others.paid_minor or UNSET,
                 partly=UNSET if replaced is None else replaced.partly,

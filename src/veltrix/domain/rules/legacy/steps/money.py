@@ -49,6 +49,7 @@ def without_money(
         payment, rest = without_money(payment, amount_minor - sum_minor(parts), reference)
         return payment, _joined([*parts, *rest])
     money = list(payment.money or ())
+    # Sort entries with this reference first, then the newest. An empty reference matches no entry.
     order = sorted(range(len(money)), key=lambda at: (money[at].reference != (reference or None), -at))
     taken: list[Money] = []
     left_minor = amount_minor

@@ -103,7 +103,7 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
 def open_payment_8(context: Context, body: OpenPayment) -> StepResult:
     """Open a payment as in version 7, but never reopen a closed one, which nobody would close again."""
     registration = context.event_state.registrations.get(body.registration)
-    if body.longer and registration is not None:
+    if body.longer and registration is not None:  # a repeat, which only extends the hold
         opened = settling.payment_of(registration).opened
         if opened is UNSET or opened.id != body.payment:
             return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} cannot be paid any more")
@@ -153,7 +153,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     test_mode = body.test_mode is True
     leaves_test_mode = registration is not None and becomes_real(context, registration, body)
-    modes_must_match = registration is not None and body.amount_minor >= 0 and not leaves_test_mode
+    # Incoming test money and real money must not be mixed in one registration.
+    modes_must_match = body.amount_minor >= 0 and not leaves_test_mode
     mode_mismatch = (
         mixture_refused(registration, test_mode=test_mode)
         if registration is not None and modes_must_match

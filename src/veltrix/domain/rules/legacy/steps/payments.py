@@ -37,7 +37,7 @@ from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.codes import find_code, ordered_minor, times_used
 from veltrix.domain.rules.legacy.refunds import promised_now
 from veltrix.domain.rules.legacy.seating import fits, has_room, hold_end_ms, must_queue_where_short
-from veltrix.domain.rules.legacy.steps import until_3 as before
+from veltrix.domain.rules.legacy.steps import until_3
 from veltrix.domain.rules.legacy.steps.addons import addon_conflict, is_addon_to
 from veltrix.domain.rules.legacy.steps.admission import person_refused
 from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
@@ -121,7 +121,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
 
 def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold before it expires. A ticket's link does not give access to the other tickets."""
-    result = before.release_hold(context, body)
+    result = until_3.release_hold(context, body)
     if result.refusal is None and context.envelope.ticket_number is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     return result
@@ -166,7 +166,7 @@ def correct_hold(context: Context, body: CorrectHold) -> StepResult:
     after = _with_ends(
         context,
         registration,
-        lambda until_ms: before.corrected_end_ms(context, registration, until_ms, body.ahead_ms),
+        lambda until_ms: until_3.corrected_end_ms(context, registration, until_ms, body.ahead_ms),
     )
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
     fact.reason = CLOCK_CORRECTED
@@ -200,14 +200,14 @@ def expire_hold(context: Context, body: ExpireHold) -> StepResult:
         or registration.hold_number != body.hold_number
         or registration.hold_deadline_ms is None
     ):
-        return before.expire_hold(context, body)
+        return until_3.expire_hold(context, body)
 
     def left_ms(until_ms: int) -> int:
         return hold_end_ms(context.event_state, until_ms, context.state.rules_version) - context.now_ms
 
-    first_ms = left_ms(registration.hold_deadline_ms)
-    if first_ms > 0:
-        return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {first_ms} ms more")
+    remaining_ms = left_ms(registration.hold_deadline_ms)
+    if remaining_ms > 0:
+        return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {remaining_ms} ms more")
     after = after_change(context, registration)
     after.set_tickets(
         tuple(
@@ -256,7 +256,7 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
         after.items = tuple(
             expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.items
         )
-        if context.state.rules_version >= LATE_MONEY:  # it is for the tickets after all
+        if context.state.rules_version >= LATE_MONEY:  # the money pays for the tickets, not for fees
             after.items = tuple(
                 replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in after.items
             )
@@ -311,7 +311,7 @@ def can_return(context: Context, registration: Registration, person: str) -> boo
         or person != registration.person
     ):
         return False
-    if registration.visit is not UNSET:  # its pass has the visit again
+    if registration.visit is not UNSET:  # the visit was returned to its pass at expiry
         return False
     if event.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return False
@@ -324,8 +324,8 @@ def can_return(context: Context, registration: Registration, person: str) -> boo
         uses[registration.access_code] += 1
     for name, count in uses.items():
         code = find_code(event.event.spec, name)
-        most = None if code is None else code.uses
-        if most is not None and times_used(event.code_uses, name) + count > most:
+        max_uses = None if code is None else code.uses
+        if max_uses is not None and times_used(event.code_uses, name) + count > max_uses:
             return False
     need = event.need_of(_ticket_types(tickets))
     return fits(event, need) and not must_queue_where_short(event, need)

@@ -41,7 +41,7 @@ from veltrix.domain.rules.legacy.payers import (
 )
 from veltrix.domain.rules.legacy.refunds import PROMISES_KEPT, percent_back, refund_minor
 from veltrix.domain.rules.legacy.seating import hold_end_ms
-from veltrix.domain.rules.legacy.steps import payments as before
+from veltrix.domain.rules.legacy.steps import payments
 from veltrix.domain.rules.legacy.steps.common import after_change
 from veltrix.domain.rules.legacy.steps.money import DATED_MONEY, with_money, with_returned, without_money
 from veltrix.domain.rules.legacy.steps.payments import after_payment, can_return, owed_first
@@ -169,10 +169,10 @@ def _refundable_money(registration: Registration, body: RecordPayment) -> list[M
 
     This is the refundable money, with online payments last because they may still be refunded automatically.
     """
-    named = body.reference and any(
+    names_payment = body.reference and any(
         each.reference == body.reference for each in payment_of(registration).money or ()
     )
-    if named or body.mistaken or body.moved or not follows_tickets(registration):
+    if names_payment or body.mistaken or body.moved or not follows_tickets(registration):
         return []
     return sorted(going_back(registration), key=lambda each: each.source is MoneySource.PROVIDER)
 
@@ -181,8 +181,8 @@ def _percent_promised_if_cancelled(context: Context, registration: Registration)
     """Return the refund percentage promised to the buyer, or None unless the event is cancelled."""
     if context.event.status is not EventStatus.CANCELLED:
         return None
-    binds = context.state.rules_version >= PROMISES_KEPT
-    return (percent_back(context.event.spec, registration, context.now_ms) or 0) if binds else 0
+    is_promise_binding = context.state.rules_version >= PROMISES_KEPT
+    return (percent_back(context.event.spec, registration, context.now_ms) or 0) if is_promise_binding else 0
 
 
 def _with_lowered_fees(registration: Registration, promised: int | None) -> tuple[Ticket, ...]:
@@ -193,19 +193,19 @@ def _with_lowered_fees(registration: Registration, promised: int | None) -> tupl
     missing_minor = methods.total_minor(registration) - payment_of(registration).paid_minor
     tickets = list(registration.items)
     for index, ticket in enumerate(tickets):
-        kept_minor = most_minor = ticket.kept_minor or 0
+        fee_minor = max_fee_minor = ticket.kept_minor or 0
         if (
             ticket.kept_minor is UNSET
             and promised is not None
             and registration.status in SEATED
             and ticket.has_place
         ):
-            kept_minor = ticket.price_minor
-            most_minor = kept_minor - refund_minor(kept_minor, promised, ticket.currency)
-        if kept_minor and missing_minor > 0:
-            less_minor = min(kept_minor, missing_minor)
-            tickets[index] = replace(ticket, kept_minor=min(kept_minor - less_minor, most_minor))
-            missing_minor -= less_minor
+            fee_minor = ticket.price_minor
+            max_fee_minor = fee_minor - refund_minor(fee_minor, promised, ticket.currency)
+        if fee_minor and missing_minor > 0:
+            reduction_minor = min(fee_minor, missing_minor)
+            tickets[index] = replace(ticket, kept_minor=min(fee_minor - reduction_minor, max_fee_minor))
+            missing_minor -= reduction_minor
     return tuple(tickets)
 
 
@@ -241,9 +241,9 @@ def passed_on_from(
             and ticket.addon is UNSET
             and ticket.number not in not_for
         ):
-            identity = received_id(giver.id, ticket.number)
-            taker = event.registrations.get(identity)
-            yield identity, taker
+            taker_id = received_id(giver.id, ticket.number)
+            taker = event.registrations.get(taker_id)
+            yield taker_id, taker
             if taker is not None:
                 yield from passed_on_from(event, taker, depth + 1)
 
@@ -385,7 +385,7 @@ def _held_until(ticket: Ticket, until_ms: int) -> Ticket:
 
 def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End an overdue hold, or extend it if it is nearly paid or has an unmatched payment."""
-    result = before.expire_hold(context, body)
+    result = payments.expire_hold(context, body)
     registration = context.event_state.registrations.get(body.registration)
     if not result.facts or registration is None or registration.payment is UNSET:
         return result
@@ -431,12 +431,12 @@ def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
 def _nearly_paid_addons(registration: Registration) -> dict[int, bool]:
     """Whether each held add-on of a confirmed registration is almost paid, by its number."""
     left_minor = payment_of(registration).paid_minor - owed_first(registration)
-    nearly: dict[int, bool] = {}
+    is_nearly_paid: dict[int, bool] = {}
     for ticket in registration.items:
         if ticket.held_until_ms is not None:
-            nearly[ticket.number] = _is_nearly_paid(left_minor, ticket.price_minor)
-            left_minor -= min(left_minor, ticket.price_minor) if nearly[ticket.number] else 0
-    return nearly
+            is_nearly_paid[ticket.number] = _is_nearly_paid(left_minor, ticket.price_minor)
+            left_minor -= min(left_minor, ticket.price_minor) if is_nearly_paid[ticket.number] else 0
+    return is_nearly_paid
 
 
 def _expire_addons(context: Context, registration: Registration, expired: Fact) -> StepResult:

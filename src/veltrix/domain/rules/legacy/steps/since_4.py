@@ -54,7 +54,7 @@ from veltrix.domain.rules.legacy.seating import (
     hold_s,
     must_queue_where_short,
 )
-from veltrix.domain.rules.legacy.steps import until_3 as before
+from veltrix.domain.rules.legacy.steps import until_3
 from veltrix.domain.rules.legacy.steps.addons import (
     addon_conflict,
     addon_status,
@@ -128,7 +128,7 @@ def register(context: Context, body: Register) -> StepResult:
 
 def newcomer_refused(context: Context, body: Register, refusal: StepResult) -> StepResult:
     """This refusal, with the registration that was refused."""
-    newcomer = before.new_registration(context, body, RegistrationStatus.REFUSED)
+    newcomer = until_3.new_registration(context, body, RegistrationStatus.REFUSED)
     fact = context.fact(FactKind.REGISTRATION_REFUSED, newcomer)
     fact.reason = refusal.refusal
     return StepResult([fact], refusal.refusal, refusal.detail)
@@ -148,7 +148,7 @@ def _seat_newcomer(context: Context, body: Register) -> Fact:
 
 def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A new registration with its add-ons, which get places only if the tickets do."""
-    newcomer = before.new_registration(context, body, status)
+    newcomer = until_3.new_registration(context, body, status)
     set_chosen_prices(context, body, newcomer.items)
     if body.visit is not UNSET:  # only since version 7
         set_visit(body.visit, newcomer)
@@ -176,18 +176,20 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
 
 
 def _use_code(context: Context, code: AccessCode, newcomer: Registration) -> None:
-    """Use a code for as many tickets as it has uses left. Those that need it come first."""
-    attendees = [[ticket, *addon_tickets(newcomer, ticket.number)] for ticket in newcomer.tickets()]
+    """Apply a code to as many tickets as it has uses left, first to those that require a code."""
+    items_by_attendee = [[ticket, *addon_tickets(newcomer, ticket.number)] for ticket in newcomer.tickets()]
     covered = [
-        tickets for tickets in attendees if any(code.applies_to((ticket.ticket_type,)) for ticket in tickets)
+        items
+        for items in items_by_attendee
+        if any(code.applies_to((ticket.ticket_type,)) for ticket in items)
     ]
     if code.uses is not None:
         locked = context.event_state.locked
-        covered.sort(key=lambda tickets: all(ticket.ticket_type not in locked for ticket in tickets))
+        covered.sort(key=lambda items: all(ticket.ticket_type not in locked for ticket in items))
         covered = covered[: code.uses - times_used(context.event_state.code_uses, code.hash)]
-    for tickets in covered:
-        tickets[0].code = code.hash
-        for item in tickets:
+    for items in covered:
+        items[0].code = code.hash
+        for item in items:
             if code.applies_to((item.ticket_type,)):
                 item.code = code.hash
                 if code.discount is not None:
@@ -271,7 +273,7 @@ def cancel(context: Context, body: Cancel) -> StepResult:
                 Refusal.UNKNOWN_TICKET, f"the registration has no active seat {body.ticket_number}"
             )
         cancelled_items = [ticket, *addon_tickets(registration, ticket.number)]
-    spec = context.event.spec  # its times and steps are set since version 7
+    spec = context.event.spec  # it has cancellation deadlines and refund steps since version 7
     if (
         context.by_registrant
         and not may_return(spec, registration, context.now_ms)
@@ -355,7 +357,7 @@ def _moved(
     if ticket.addon is not UNSET:
         moved.code = code.hash if code is not None and code.applies_to((key,)) else UNSET
     if not ticket.has_place or registration.status not in SEATED:
-        if ticket.addon is not UNSET:  # it waits for another thing from now on
+        if ticket.addon is not UNSET:  # it joins the end of the new type's waitlist
             moved.addon = replace(ticket.addon, arrival=context.arrival)
         return moved
     more_minor = moved.price_minor - ticket.price_minor
@@ -448,21 +450,21 @@ def _as_received(item: Ticket, number: int, ticket: int) -> Ticket:
 def _split(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> StepResult:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
     transferred = [ticket, *addon_tickets(registration, ticket.number)]
-    numbers = {
+    new_numbers = {
         ticket.number: number
         for number, ticket in enumerate(transferred, context.event_state.next_ticket_number)
     }
     received_items = tuple(
-        _as_received(item, numbers[item.number], numbers[ticket.number]) for item in transferred
+        _as_received(item, new_numbers[item.number], new_numbers[ticket.number]) for item in transferred
     )
-    old = after_change(context, registration)
-    old.set_tickets(
+    remaining = after_change(context, registration)
+    remaining.set_tickets(
         tuple(
-            replace(ticket, active=False, passed_on=True) if ticket.number in numbers else ticket
+            replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket
             for ticket in registration.items
         )
     )
-    new = Registration(
+    new_registration = Registration(
         received_id(registration.id, ticket.number),
         registration.event,
         context.arrival,
@@ -474,36 +476,40 @@ def _split(context: Context, body: Transfer, registration: Registration, ticket:
         context.now_ms,
         source=registration.source,
     )
-    new.set_tickets(received_items)
+    new_registration.set_tickets(received_items)
     if registration.payment is not UNSET:
         # What is only held has not been paid yet, so it keeps no money.
         unpaid_last = context.state.rules_version >= _UNPAID_LAST
-        kept_minor = owed_first(old) if unpaid_last else methods.total_minor(old)
-        moved_minor = max(0, min(methods.total_minor(new), registration.payment.paid_minor - kept_minor))
+        kept_minor = owed_first(remaining) if unpaid_last else methods.total_minor(remaining)
+        moved_minor = max(
+            0, min(methods.total_minor(new_registration), registration.payment.paid_minor - kept_minor)
+        )
         paid_parts = (part for ticket in transferred for part in paid_for(ticket))
-        old.payment, moved = without_money(registration.payment, moved_minor, first=paid_parts)
-        new.payment = methods.passed_on(registration.payment, moved_minor, tuple(moved))
+        remaining.payment, moved_money = without_money(registration.payment, moved_minor, first=paid_parts)
+        new_registration.payment = methods.passed_on(registration.payment, moved_minor, tuple(moved_money))
     if registration.status is RegistrationStatus.HELD:
-        new.hold_number, new.hold_deadline_ms = 1, registration.hold_deadline_ms
-        if is_paid(new):
-            new.status, new.hold_number, new.hold_deadline_ms = RegistrationStatus.CONFIRMED, 0, None
-    if not old.tickets():
-        old.status, old.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    transfer_fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, old, ticket_number=body.ticket_number)
+        new_registration.hold_number, new_registration.hold_deadline_ms = 1, registration.hold_deadline_ms
+        if is_paid(new_registration):
+            new_registration.status = RegistrationStatus.CONFIRMED
+            new_registration.hold_number, new_registration.hold_deadline_ms = 0, None
+    if not remaining.tickets():
+        remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    transfer_fact = context.fact(
+        FactKind.REGISTRATION_TRANSFERRED, remaining, ticket_number=body.ticket_number
+    )
     transfer_fact.person, transfer_fact.previous = body.person, registration
-    received = context.fact(FactKind.REGISTRATION_RECEIVED, new)
-    if old.status is not RegistrationStatus.HELD:
-        return accepted(transfer_fact, received)
-    return accepted(
-        transfer_fact, received, *after_repricing(context, transfer_fact).facts[1:]
-    )  # the rest may be paid now
+    received_fact = context.fact(FactKind.REGISTRATION_RECEIVED, new_registration)
+    if remaining.status is not RegistrationStatus.HELD:
+        return accepted(transfer_fact, received_fact)
+    # The remaining tickets may now be fully paid. The first fact of `after_repricing` is `transfer_fact`.
+    return accepted(transfer_fact, received_fact, *after_repricing(context, transfer_fact).facts[1:])
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """Replace answers or names; the person stays the same. A ticket's link changes only its attendee."""
     number = context.envelope.ticket_number
     if number is None:
-        return before.change_answers(context, body)
+        return until_3.change_answers(context, body)
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
@@ -522,7 +528,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
 
 def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a ticket once, or undo it. An add-on has no code of its own."""
-    return ticket_refused(context, body) or before.check_in(context, body)
+    return ticket_refused(context, body) or until_3.check_in(context, body)
 
 
 def ticket_refused(context: Context, body: CheckIn) -> StepResult | None:
@@ -552,12 +558,12 @@ def _accessible_ticket(context: Context, registration: Registration, number: int
 
 def _may_change(context: Context, ticket: Ticket) -> bool:
     """Whether the sender's link gives access to this item."""
-    only = context.envelope.ticket_number
-    return only is None or ticket.number == only or is_addon_to(ticket, only)
+    linked_number = context.envelope.ticket_number
+    return linked_number is None or ticket.number == linked_number or is_addon_to(ticket, linked_number)
 
 
 STEPS_4: dict[type[Command], Callable[[Context, Command], StepResult]] = {
-    **before.STEPS_3,
+    **until_3.STEPS_3,
     Register: register,  # type: ignore[dict-item] # each step takes the command it is filed under
     ChooseAddOn: choose_addon,  # type: ignore[dict-item]
     Cancel: cancel,  # type: ignore[dict-item]

@@ -57,8 +57,8 @@ def becomes_real(context: Context, registration: Registration, body: RecordPayme
     """Whether real money came for a test ticket, such as by bank transfer. Before rules version 8, it was
     refused, and nobody could give it back.
     """
-    counts = context.state.rules_version >= _REAL_MONEY and methods.is_test_mode(registration)
-    return counts and body.amount_minor > 0 and body.test_mode is not True
+    accepts_real_money = context.state.rules_version >= _REAL_MONEY and methods.is_test_mode(registration)
+    return accepts_real_money and body.amount_minor > 0 and body.test_mode is not True
 
 
 def made_real(result: StepResult, registration: str) -> StepResult:
@@ -87,9 +87,9 @@ def in_test_mode(result: StepResult) -> StepResult:
         if after is not None and after.payment is not UNSET:
             after.payment = replace(after.payment, test_mode=True)
     if result.then is not None:
-        result.then = _marked(result.then)
+        result.then = _next_step_in_test_mode(result.then)
     return result
 
 
-def _marked(then: Callable[[], StepResult]) -> Callable[[], StepResult]:
+def _next_step_in_test_mode(then: Callable[[], StepResult]) -> Callable[[], StepResult]:
     return lambda: in_test_mode(then())

@@ -336,14 +336,16 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
     if body.undo:
         if ticket.checked_in_ms is None:
             return refused(Refusal.NOT_CHECKED_IN, "the seat is not checked in")
-        return accepted(_checked(context, registration, ticket, None, body, FactKind.TICKET_CHECK_IN_UNDONE))
+        return accepted(
+            _check_in_fact(context, registration, ticket, None, body, FactKind.TICKET_CHECK_IN_UNDONE)
+        )
     if ticket.checked_in_ms is not None:
         return refused(Refusal.ALREADY_CHECKED_IN, f"checked in at {ticket.checked_in_ms}")
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
-    return accepted(_checked(context, registration, ticket, at_ms, body, FactKind.TICKET_CHECKED_IN))
+    return accepted(_check_in_fact(context, registration, ticket, at_ms, body, FactKind.TICKET_CHECKED_IN))
 
 
-def _checked(
+def _check_in_fact(
     context: Context,
     registration: Registration,
     ticket: Ticket,

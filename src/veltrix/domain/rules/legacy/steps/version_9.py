@@ -35,7 +35,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         before, after = fact.previous, fact.registration
         assert before is not None and after is not None, "it had another address"
         after.corrected = (*(before.corrected or ()), after.holder)
-        if not (body.follows and is_over):  # else friends would get a ticket for nothing
+        if not (body.follows and is_over):  # guests need no new codes for a past event
             guests.renew_codes(before, after)
     return result
 

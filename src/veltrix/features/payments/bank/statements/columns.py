@@ -82,6 +82,15 @@ _BALANCE_ROW: Final = re.compile(
 _WORDS: Final = re.compile(r"[^\W\d_]+")
 _BRACKETS: Final = re.compile(r"\(([^)]*)\)|\[([^]]*)\]")
 _MIN_KNOWN_HEADINGS: Final = 2
+_DIRECTION_MAX_CHARS: Final = 12
+_CELL_FORMATS: Final = (
+    (StatementField.DAY, re.compile(r"\d{1,4}[./-]\d{1,2}[./-]\d{1,4}(?:[ T].*)?").fullmatch),
+    (StatementField.AMOUNT, re.compile(r"[+-]?\d[\d.,' ]*[.,]\d\d?").fullmatch),
+    (StatementField.ACCOUNT, re.compile(r"[A-Z]{2}\d\d[A-Z0-9 ]{10,}").fullmatch),
+    (StatementField.CURRENCY, MINOR_DIGITS.__contains__),
+    (StatementField.TEXT, re.compile(r"(?s).*[^\W\d_].*").fullmatch),
+)
+"""The cell formats by which columns without a heading are recognized. The first match wins."""
 
 
 class StatementColumn(NamedTuple):
@@ -180,11 +189,12 @@ def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]
     ):
         return field
     folded_cells = {fold_name(cell) or cell for cell in cells}
-    # A single letter may be anything, such as a country, unless the heading says that it is a direction.
-    if folded_cells <= _CREDIT_WORDS | _DEBIT_WORDS and (
-        field or not heading.strip() or any(len(word) > 1 for word in folded_cells)
-    ):
-        return StatementField.DIRECTION
+    # Under an unknown heading, a single letter such as "D" may be anything, for example a country.
+    if folded_cells <= _CREDIT_WORDS | _DEBIT_WORDS:
+        has_unknown_heading = field is None and bool(heading.strip())
+        has_whole_words = any(len(word) > 1 for word in folded_cells)
+        if has_whole_words or not has_unknown_heading:
+            return StatementField.DIRECTION
     if folded_cells <= _BOOKED_WORDS | _NOT_ARRIVED_WORDS:
         return StatementField.STATUS
     if field in (
@@ -288,14 +298,3 @@ def _is_direction_clear(
         if is_short_text and len(set(cells)) == 2 and len(cells) > 2:
             return False
     return True
-
-
-_DIRECTION_MAX_CHARS: Final = 12
-_CELL_FORMATS: Final = (
-    (StatementField.DAY, re.compile(r"\d{1,4}[./-]\d{1,2}[./-]\d{1,4}(?:[ T].*)?").fullmatch),
-    (StatementField.AMOUNT, re.compile(r"[+-]?\d[\d.,' ]*[.,]\d\d?").fullmatch),
-    (StatementField.ACCOUNT, re.compile(r"[A-Z]{2}\d\d[A-Z0-9 ]{10,}").fullmatch),
-    (StatementField.CURRENCY, MINOR_DIGITS.__contains__),
-    (StatementField.TEXT, re.compile(r"(?s).*[^\W\d_].*").fullmatch),
-)
-"""The cell formats by which columns without a heading are recognized. The first match wins."""

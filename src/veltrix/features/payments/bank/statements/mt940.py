@@ -22,7 +22,8 @@ _STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
 _BALANCE: Final = re.compile(r"[CD]?\d{6}(?P<currency>[A-Z]{3})")
 _FLOOR_LIMIT: Final = re.compile(r"(?P<currency>[A-Z]{3})")
 _TRANSACTION_LINE: Final = re.compile(
-    r"(\d{6})\s*(\d{4})?\s*(RC|RD|EC|ED|C|D)([A-Z])?\s*(\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?([^\n]*)(.*)",
+    r"(?P<value_day>\d{6})\s*(?P<entry_day>\d{4})?\s*(?P<mark>RC|RD|EC|ED|C|D)([A-Z])?\s*"
+    r"(?P<amount>\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?(?P<references>[^\n]*)(.*)",
     re.DOTALL,
 )
 """A :61: field: value date, booking date, debit or credit mark, funds code, amount, transaction type,
@@ -72,6 +73,7 @@ def read_mt940(text: str) -> list[StatementRow]:
             last_transaction, ignore_reason = _transaction(line, value, currency)
             transactions.append((last_transaction, ignore_reason))
         elif tag == "86" and last_transaction is not None and not last_transaction.other_text:
+            # This sets `other_text`, so only a transaction's first :86: field with content is used.
             _add_details(last_transaction, value)
             last_transaction.is_own_account = matches_own_account(last_transaction.account, own_accounts)
         elif tag.startswith("62"):
@@ -105,7 +107,8 @@ def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction,
     match = _TRANSACTION_LINE.match(value)
     if match is None:
         return BankTransaction(line, Decimal(0), currency, text=value), IgnoreReason.UNREADABLE
-    value_day, entry_day, mark, amount_text, references = match.group(1, 2, 3, 5, 7)
+    value_day, entry_day, mark = match.group("value_day", "entry_day", "mark")
+    amount_text, references = match.group("amount", "references")
     amount = Decimal(amount_text.replace(".", "").replace(",", ".").rstrip("."))
     reference, _, bank_id = (part.strip().replace("NONREF", "") for part in references.partition("//"))
     day = _day(value_day, entry_day)

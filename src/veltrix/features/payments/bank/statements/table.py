@@ -83,7 +83,7 @@ def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]
     if chosen:
         fields = {column_index(letters): StatementField(field) for letters, field in chosen.items()}
         width = max(len(table.columns), *fields) + 1
-        currencies = [column.currency for column in table.columns] + [""] * width
+        currencies = [column.currency for column in table.columns] + [""] * width  # padded for new columns
         table.columns = [StatementColumn(fields.get(index), currencies[index]) for index in range(width)]
     return table
 
@@ -168,7 +168,8 @@ class _RowParser:
             reason = IgnoreReason.NO_PAYMENT if is_balance else self._reason_for_missing_amount(row)
         elif _not_arrived(row, indexes):
             reason = IgnoreReason.NOT_BOOKED
-        elif is_balance or not (amount.value or _first_nonblank(row, indexes[StatementField.DEBIT])):
+        # An amount of 0 beside a filled debit cell is an outgoing payment, which the next branch handles.
+        elif is_balance or (amount.value == 0 and not _first_nonblank(row, indexes[StatementField.DEBIT])):
             reason = IgnoreReason.NO_PAYMENT
         elif amount.value <= 0 or _is_outgoing(
             row, indexes[StatementField.DIRECTION], signed=self._has_signed_amounts

@@ -207,11 +207,11 @@ class ProviderStatements:
             progress.is_searched = True
         if not progress.since_ms:  # the first reading goes back to before the organizer's first event
             oldest = EventQuery(organizer, order=EventOrder.FIRST_CREATED)
-            events = [
-                (view.event.created_ms, view.event.spec.time_zone)
-                for view in await self._queries.events(oldest, "", 1)
-            ]
-            first_ms, progress.zone = min(events, default=(now_ms, "UTC"))
+            if views := await self._queries.events(oldest, "", 1):
+                first_event = views[0].event
+                first_ms, progress.zone = first_event.created_ms, first_event.spec.time_zone
+            else:
+                first_ms, progress.zone = now_ms, "UTC"
             progress.since_ms = first_ms - _STATEMENT_LEAD_MS
         try:
             await self._read_page(organizer, record.id, progress)

@@ -139,7 +139,8 @@ class CheckRun:
             step = self._check.steps.get(name)
             if step is None or step.state is not CheckState.PASSED:
                 step = await self._run(name, action)
-            if step.state is CheckState.WAITING or (step.reason and name == "test_payment"):
+            has_first_payment_failed = name == "test_payment" and bool(step.reason)
+            if step.state is CheckState.WAITING or has_first_payment_failed:
                 return
 
     async def _run(self, name: str, action: _Action) -> Step:
@@ -316,7 +317,8 @@ class CheckRun:
                 unexplained[movement.currency] -= movement.net_minor
                 payment_ids.add(movement.payment)
             # Stop at the first transaction from before the check, or after the last page.
-            if new_movements != page.items or not (cursor := page.after):
+            cursor = page.after
+            if len(new_movements) < len(page.items) or not cursor:
                 break
         if any(unexplained.values()) or f"{check.id}-refunded" not in payment_ids:
             raise self._wait_or_fail("unbalanced")
