@@ -433,6 +433,8 @@ MEMBERS_PER_ORGANIZER_MAX: Final = 500
 EVENTS_PER_MEMBER_MAX: Final = 100
 ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks, commands and the start page
 API_KEYS_PER_ORGANIZER_MAX: Final = 100
+NAME_EXPIRY_MONTHS_MAX: Final = 120
+NAME_EXPIRY_NOTICE_DAYS: Final = 14  # between the task that announces a batch of people and their erasure
 AUDIT_LOG_DAYS: Final = 365
 
 # -- messages of organizers ----------------------------------------------------------------------

@@ -107,6 +107,7 @@ class Since:
     LIST_COLUMNS: Final = 15  # a printed list can have several answers
     PRESENTATIONS: Final = 15  # every process limits who gets the join link and keeps presentation images
     MEMBERSHIPS: Final = 16  # membership lists, and ticket types that require one
+    NAME_EXPIRY: Final = 16
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
     REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
 

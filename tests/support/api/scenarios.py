@@ -391,6 +391,12 @@ async def legal_texts(walk):
     await walk.read("getLegalTexts")
 
 
+async def name_expiry(walk):
+    await walk("countExpiredNames")
+    await walk("setNameExpiry")
+    await walk.read("getNameExpiry")
+
+
 async def online_payments(walk):
     platform, provider = walk.platform, walk.provider
     await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_live_1"})
@@ -433,7 +439,7 @@ async def online_payments(walk):
 
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
-    bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
+    bank_statements, bank_refunds, mail_account, legal_texts, name_expiry, online_payments,
     memberships, event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
 """The scenarios that cover the mutating operations."""

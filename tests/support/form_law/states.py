@@ -88,6 +88,17 @@ async def _restored_backup(console: Console) -> str:
     return "/console/restore"
 
 
+async def _counted_names(console: Console) -> str:
+    job = (await console.api.post("/v1/name-expiry/counts", json={"months": 24})).json()
+    await asyncio.sleep(SETTLE_S)
+    return f"/console/name-expiry/counts/{job['id']}"
+
+
+async def _expiring_names(console: Console) -> str:
+    (await console.api.put("/v1/name-expiry", json={"months": 24})).raise_for_status()
+    return "/console/name-expiry"
+
+
 STATES: dict[str, State] = {
     "activateCodes": _inactive_codes,
     "catchUpMail": _mail_account,
@@ -100,5 +111,7 @@ STATES: dict[str, State] = {
     "settleUnaccounted": _unknown_payment,
     "signInForm": _no_members,
     "signInMail": _signed_out,
+    "startNameExpiry": _counted_names,
+    "stopNameExpiry": _expiring_names,
 }
 """The state in which each of these routes is tried."""

@@ -9,7 +9,7 @@ ACTIONS = (
     "(add|cancel|check|choose|copy|create|erase|import|invite|make|preview|settle|start|upload|write).*",
     "answerApplications|changeFinances.*|changeSuppressions|chosenPeople|keysForm|manageDoors.*|postpone.*",
     "passkeyForm|personAction (?!edit|note).*|saveDays|saveSetting item|saveTickets [txcb]|seriesAction.*",
-    "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|signIn.*|teamForm",
+    "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|signIn.*|teamForm|countNames|stopNameExpiry",
 )
 """The forms that do or add something. All others edit what they show."""
 

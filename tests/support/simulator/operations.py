@@ -45,6 +45,7 @@ SKIPPED_OPERATIONS = {
     "check an account outside the books": "checkPaymentAccount continueAccountCheck",
     "need an invoice of an earlier release": "reissueInvoices",
     "need a payment of an earlier release": "markTestPayment",
+    "take effect only after weeks": "setNameExpiry countExpiredNames",
     "stop work": "stopJob stopMessage",
     "configure later mails": (
         "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "

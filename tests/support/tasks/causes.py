@@ -37,7 +37,7 @@ from tests.support.series.series import add_date, create_weekly_series, fetch_da
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.site.type_changes import change_to_childs_ticket, give_date_of_birth
 from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item
-from tests.support.tasks.organization import advance_to_task_review, tasks_of_kind
+from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay, RecordPayment
@@ -48,6 +48,7 @@ from veltrix.features.series.bookings.unseen_consents import UNSEEN_CONSENTS_SHO
 from veltrix.foundation.jobs.runner import Job
 from veltrix.foundation.records.restores import Pause
 from veltrix.ports.documents import Document
+from veltrix.ports.members import Role
 from veltrix.ports.notification.accounts import AccountFault
 from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import (
@@ -203,6 +204,15 @@ async def unseen_consents(shop):
     yield
     assert [task["count"] for task in await tasks_of_kind(shop, "unseen_consents")] == [1]
     await shop.skip_days(UNSEEN_CONSENTS_SHOWN_MS / limits.DAY_MS)
+
+
+async def names_expiring(shop):
+    await register(shop, await shop.platform.open_event(**bookings.FREE, **starting_in(shop, days=1)))
+    await shop.skip_days(200)
+    shop.owner = await member(shop, Role.MANAGER)  # the earlier session has ended
+    await _send(shop, "PUT", "/v1/name-expiry", {"months": 6})
+    yield
+    await shop.skip_days(limits.NAME_EXPIRY_NOTICE_DAYS + 1)
 
 
 async def lost_addresses(shop):

@@ -91,6 +91,10 @@ class OrganizationErasure:
             await self._erasures.erase_in_events(events[start : start + _EVENTS_PER_STEP], email, purpose)
         await self._erase_outside_events(organizer, email, purpose)
 
+    async def erase_buyer_without_address(self, registration_id: str, purpose: str) -> None:
+        if sale := await self._lookup.ports.queries.registration(registration_id):
+            await self._erasures.erase_sale(await self._lookup.event_cache.find(sale.event), sale, purpose)
+
     async def _step(self, context: JobContext[ErasureParams, ErasureProgress]) -> Step:
         """Erase the person from the next events. Each step searches again, because orders can move."""
         organizer, email = context.organizer, context.params.people["email"]

@@ -35,7 +35,7 @@ from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.rules_versions import Since
-from veltrix.features.privacy.data_subject import DataSubject, earlier_contacts
+from veltrix.features.privacy.data_subject import DataSubject, earlier_contacts, find_event_data
 from veltrix.features.privacy.erasure_scope import ErasureScope, ErasureScopeFinder
 from veltrix.features.privacy.key_rotation import KeyRotation
 from veltrix.features.privacy.replacement_payloads import encrypt_replacement
@@ -305,6 +305,17 @@ class ErasureOperations:
                 decided = await self._commands.submit_named(cached_event, command, purpose, person)
                 if decided is None or not decided.is_accepted:
                     raise Problem("unavailable").retry_after(1)
+        await self.erase_in_stores(subject)
+
+    async def erase_sale(self, cached_event: CachedEvent, sale: Registration, purpose: str) -> None:
+        """Erase a buyer who gave no address from this one order. `purpose` is as for `erase_in_events`."""
+        event_data = await find_event_data(self._ports.queries, cached_event, sale.person)
+        subject = DataSubject(cached_event.event.organizer, None, [event_data])
+        await self.erase_in_stores(subject)
+        if not await self._commands.submit_named(
+            cached_event, ErasePerson(sale.person), purpose, sale.person
+        ):
+            raise Problem("unavailable").retry_after(1)
         await self.erase_in_stores(subject)
 
     async def subjects_of(

@@ -4,6 +4,9 @@ A feature with such records implements `PersonRecordStore`, and lists it in `per
 (`services/registration/wiring/personal_data.py`). Its records then appear on the person's page, in their copy
 of data and in the dialog before an erasure, and they end with an erasure for the whole organization. An
 event's erasure and an order's link never reach them, because anybody can order under any address.
+
+A record also spares its person from the expiry of names. Its `last_day` counts like the end of an event, and
+a record without one spares the person for as long as it exists.
 """
 
 from __future__ import annotations

@@ -94,6 +94,10 @@ def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:
     return str(texts(fmt.language, "faults")[task.values[0]]["remedy"])
 
 
+def _erasure_day(task: Task, fmt: Formatter) -> str:
+    return fmt.day(task.values[0])
+
+
 def _series_title(task: Task, _fmt: Formatter) -> str:
     _, title = task.values
     return title
@@ -147,6 +151,8 @@ class TaskKind(StrEnum):
     # The inbox cannot be read, so bounces go unnoticed.
     INBOX_FAILING = "inbox_failing", TaskSpec(_MAIL_ACCOUNT_PAGE, Role.OWNER)
     WEBHOOKS_DISABLED = "webhooks_disabled", TaskSpec("/console/webhooks")
+    # A batch of people whose names have expired will be erased.
+    NAMES_EXPIRING = "names_expiring", TaskSpec("/console/name-expiry", detail=_erasure_day)
     # Background work is delayed.
     STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_stalled_work_name)
 

@@ -34,6 +34,7 @@ from veltrix.features.payments.online.records import DISPUTE, LOST_DISPUTE
 from veltrix.features.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.features.payments.online.unaccounted import UnaccountedStore
 from veltrix.features.payments.online.webhook_monitor import organizers_with_refused_webhooks
+from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.tasks.change_tasks import ChangeTaskFinder
 from veltrix.features.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 from veltrix.features.tasks.unsellable import (
@@ -89,6 +90,7 @@ class OrganizationTaskFinder:
     restores: RestoreStore
     files: AnswerFileStore
     changes: ChangeTaskFinder
+    name_expiry: ExpiryStore
 
     async def find(self, organizer: str, views: Sequence[EventView]) -> list[Task]:
         upcoming = [view for view in views if view.event.status in UPCOMING]
@@ -98,6 +100,7 @@ class OrganizationTaskFinder:
             self._restore_tasks(organizer, views),
             self._stalled_work(organizer),
             self._webhook_tasks(organizer),
+            self._expiring_names(organizer),
             self._upload_tasks(organizer, upcoming),
             self._payment_tasks(organizer, upcoming),
             self._waiting_refunds(organizer),
@@ -158,6 +161,11 @@ class OrganizationTaskFinder:
             targets = await self.notification.deliveries.targets(enabled)
             disabled = [target.name for target in targets if target.state is TargetState.DISABLED]
             yield Task.from_cases(TaskKind.WEBHOOKS_DISABLED, event="", cases=disabled)
+
+    async def _expiring_names(self, organizer: str) -> AsyncIterator[Task]:
+        if record := await self.name_expiry.find(organizer):
+            erases_at = format_timestamp(record.value.erases_ms)
+            yield Task(TaskKind.NAMES_EXPIRING, count=record.value.announced, values=(erases_at,))
 
     async def _upload_tasks(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         events = [view.event for view in upcoming if view.event.spec.form.file_keys]

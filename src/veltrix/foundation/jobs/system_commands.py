@@ -113,9 +113,7 @@ class SystemCommands:
         Submits a no-op under the same command id. Whichever of the two reaches the log first determines the
         decision.
         """
-        # Release a registration that does not exist: the event's id `evt_123` becomes `reg_123`. The rules
-        # refuse that with `FENCED`.
-        no_op = ReleaseHold(REGISTRATION + event.partition("_")[2])
+        no_op = _no_op(event)
         envelope = Envelope(
             request_command_id, organizer, event, no_op, Actor.SYSTEM, self._clock.now_ms(), fingerprint=""
         )
@@ -124,6 +122,17 @@ class SystemCommands:
         except Problem as problem:
             if problem.code != "key_reused":  # `key_reused` means that the original request came first
                 raise
+
+    async def log_time_ms(self, cached_event: CachedEvent) -> int:
+        """Return the current log time of the event's partition. Raises `Problem` unavailable.
+
+        Log time advances only with a command, so this submits one that the rules refuse.
+        """
+        no_op = _no_op(cached_event.event.id)
+        decided = await self.submit_named(cached_event, no_op, "log time", str(self._clock.now_ms()))
+        if decided is None:
+            raise Problem("unavailable").retry_after(1)
+        return decided.decision.log_time_ms
 
     async def wait_until_decided(self, partition: int, end: int) -> None:
         """Wait until all records before the offset `end` are decided. Raises `Problem` unavailable on
@@ -136,6 +145,11 @@ class SystemCommands:
             gateway.unwatch("", waiter)
         if gateway.progress[partition].next_offset < end:
             raise Problem("unavailable").retry_after(5)
+
+
+def _no_op(event: str) -> ReleaseHold:
+    """Release a registration that does not exist, `reg_123` for `evt_123`. That is refused with `FENCED`."""
+    return ReleaseHold(REGISTRATION + event.partition("_")[2])
 
 
 def named_command_id(event: Event, purpose: str, name: str) -> str:

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.name_expiry import let_names_expire
 from tests.support.outages import (
     RECOVERY_S,
     advance_hours,
@@ -25,6 +26,7 @@ from tests.support.series.passes import OFFER, create_pass_sale
 from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.domain import limits
+from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.foundation.jobs.runner import JobStatus
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.jobs.steps import Step
@@ -106,6 +108,19 @@ async def answer_deletion_case(platform):
     await platform.register(event, order_body(answers={"diet": "vegan"}))
     yield advance_hours(hours=17 * 24, retries=1)
     assert [row["answers"] for row in await registrations(platform, [event])] == [{}]
+
+
+async def name_count_case(platform):
+    await platform.register(await platform.open_event(**PAID_EVENING), order_body())
+    yield platform.organizer.post("/v1/name-expiry/counts", json={"months": 6})
+    (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
+    assert job["counts"] == {"expired": 0, "spared": 0}
+
+
+async def name_expiry_case(platform):
+    await platform.register(await platform.open_event(**PAID_EVENING), order_body())
+    yield let_names_expire(platform)
+    assert (await ExpiryStore(platform.externals.ports, platform.signer).find("acme")).value.surveyed_ms
 
 
 async def slot_cancellation_case(platform):
@@ -242,6 +257,8 @@ CASES_BY_JOB_KIND = {
     "all-dates": booking_cancellation_case,
     "answers": answer_deletion_case,
     "erasure": erasure_case,
+    "name_count": name_count_case,
+    "name_expiry": name_expiry_case,
     "export": export_case,
     "import": import_case,
     "invoice_books": accounting_export_case,

@@ -84,6 +84,8 @@ STORED_JOBS = {
     ],
     "erasure": [({"people": {"email": "ada@example.org"}}, {"erased_events": ["evt_1"]})],
     "answers": [({}, {"after": 0})],
+    "name_count": [({"months": 6}, {})],
+    "name_expiry": [({"batch": "b1", "erases": True}, {})],
     "slot_cancellation": [({"slots": ["tour/1"], "day": None}, {"closed": True, "after": 7})],
     "reschedule": [({"previous_ms": 0}, {"waits": 1, "after": 7})],
     "day_refund": [({"day": "day-2"}, {"cancelled": True, "after": 7})],

@@ -33,7 +33,14 @@ _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
 _PEOPLE_SECTIONS: Final = ("people",)
 _FINANCE_SECTIONS: Final = ("finances",)
 _TEAM_SECTIONS: Final = ("team", "keys", "changes")
-_SETTINGS_SECTIONS: Final = ("legal", "mail-account", "saved-mails", "suppressions", "webhooks")
+_SETTINGS_SECTIONS: Final = (
+    "legal",
+    "mail-account",
+    "name-expiry",
+    "saved-mails",
+    "suppressions",
+    "webhooks",
+)
 """The sections that have no tab of their own, and highlight the organization's first tab, "branding"."""
 _TAB_OF_PAGE: Final = {
     "actions": "people",

@@ -15,6 +15,7 @@ from veltrix.domain.colours import is_colour
 from veltrix.features.messaging.webhook_endpoints import EndpointPage
 from veltrix.features.organizers.branding import BrandingOut
 from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS
+from veltrix.features.people.expiry_operations import NAME_EXPIRY_PATH, NameExpiryOut
 from veltrix.formats.formatting.formats import offered_languages
 from veltrix.formats.texts import LANGUAGES, language_names
 from veltrix.foundation.schemas.countries import country_names
@@ -55,6 +56,7 @@ class BrandingPages(PageGroup):
             languages=[language_names()[tag] for tag in offered_languages(tuple(seller.branding.languages))],
             region=_regions(visitor)[seller.branding.region],
             account=await mail_account_of(visitor),
+            name_expiry=await visitor.api.read(NameExpiryOut, NAME_EXPIRY_PATH),
             webhooks=len((await visitor.api.read(EndpointPage, "/v1/endpoints")).items),
         )
 

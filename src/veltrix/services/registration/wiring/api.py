@@ -69,6 +69,8 @@ from veltrix.features.payments.online.unaccounted_operations import UnaccountedO
 from veltrix.features.payments.online.webhook_monitor import WebhookMonitor
 from veltrix.features.payments.operations import ManualPaymentOperations
 from veltrix.features.payments.payment_operations import PaymentOperations
+from veltrix.features.people.expiry_operations import NameExpiryOperations
+from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.people.operations import PeopleOperations
 from veltrix.features.planning.inputs import Setup
 from veltrix.features.planning.operations import PlanOperations
@@ -105,6 +107,7 @@ from veltrix.services.registration.wiring.foundation import Foundation
 from veltrix.services.registration.wiring.memberships import membership_handlers
 from veltrix.services.registration.wiring.personal_data import (
     erasure_operations,
+    name_expiry,
     organization_erasure,
     person_lookup,
     person_records,
@@ -494,6 +497,13 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
         ),
         PeopleOperations(base.ports.queries, base.signer, features.names, person_lookup(base, features)),
         organization_erasure(base, features),
+        NameExpiryOperations(
+            base.ports,
+            base.submitter.gateway,
+            ExpiryStore(base.ports, base.signer),
+            name_expiry(base, features),
+            features.jobs.runner,
+        ),
     ]
 
 

@@ -55,6 +55,7 @@ from veltrix.pages.console.money.unaccounted_payments import UnaccountedPages
 from veltrix.pages.console.organization.branding import BrandingPages
 from veltrix.pages.console.organization.mail_account import MailAccountPages
 from veltrix.pages.console.organization.mail_templates import MailTextPages
+from veltrix.pages.console.organization.name_expiry import NameExpiryPages
 from veltrix.pages.console.organization.restore import RestorePages
 from veltrix.pages.console.organization.saved_mails import SavedMailPages
 from veltrix.pages.console.organization.seller import SellerPages
@@ -149,6 +150,7 @@ _PAGES: Final = (
     BrandingPages,
     WebsitePages,
     MailTextPages,
+    NameExpiryPages,
     SuppressionPages,
     WebhookPages,
     SellerPages,

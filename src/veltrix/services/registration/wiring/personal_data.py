@@ -12,6 +12,8 @@ from veltrix.features.payments.personal_data import (
     UnmatchedPaymentData,
 )
 from veltrix.features.people.erasure import OrganizationErasure
+from veltrix.features.people.expiry import NameExpiryWork
+from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.people.lookup import PersonLookup
 from veltrix.features.privacy.erasure_scope import ErasureScopeFinder
 from veltrix.features.privacy.erasures import ErasureOperations
@@ -59,6 +61,18 @@ def organization_erasure(base: Foundation, features: Features) -> OrganizationEr
         person_lookup(base, features),
         erasure_operations(base, features),
         person_records(base, features),
+        features.jobs.runner,
+    )
+
+
+def name_expiry(base: Foundation, features: Features) -> NameExpiryWork:
+    return NameExpiryWork(
+        base.signer,
+        ExpiryStore(base.ports, base.signer),
+        person_lookup(base, features),
+        base.stores.payments,
+        organization_erasure(base, features),
+        base.system_commands,
         features.jobs.runner,
     )
 

@@ -13,6 +13,7 @@ from veltrix.features.messaging.unsent_mails import UnsentMails
 from veltrix.features.payments.bank.refund_files import RefundFiles
 from veltrix.features.payments.bank.restore_operations import RestoreOperations
 from veltrix.features.payments.online.lifecycle import OnlinePayments
+from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.tasks.announcer import NewsAnnouncer
 from veltrix.features.tasks.change_tasks import ChangeTaskFinder
 from veltrix.features.tasks.event_tasks import EventTaskFinder
@@ -64,6 +65,7 @@ class TaskParts:
             stores.restores,
             stores.answer_files,
             changes,
+            ExpiryStore(ports, base.signer),
         )
         events = EventTaskFinder(
             ports,

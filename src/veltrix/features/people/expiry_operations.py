@@ -1,0 +1,127 @@
+"""API operations on the expiry of names, which `expiry.py` carries out."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.rules_versions import Since
+from veltrix.features.bulk.job_operations import JobOut, job_created
+from veltrix.features.people.expiry import CountParams, NameExpiryWork
+from veltrix.features.people.expiry_records import ExpiryStore, NameExpiry
+from veltrix.foundation.commands.gateway import CommandGateway
+from veltrix.foundation.jobs.runner import JobRunner
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.web.operations import ORGANIZER, Operation
+from veltrix.foundation.web.requests import Created, HttpRequest
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.registration import Ports
+
+NAME_EXPIRY_PATH: Final = "/v1/name-expiry"
+_Months = Annotated[int, Meta(ge=1, le=limits.NAME_EXPIRY_MONTHS_MAX)]
+
+
+class NameExpiryIn(msgspec.Struct, forbid_unknown_fields=True):
+    """When people are erased."""
+
+    months: _Months | None
+
+
+class NameExpiryOut(msgspec.Struct):
+    """When people are erased, and the next batch."""
+
+    months: int | None
+    announced: int = 0
+    erases_at: str | None = None
+
+
+class NameCountIn(msgspec.Struct, forbid_unknown_fields=True):
+    """The setting whose effect is counted."""
+
+    months: _Months
+
+
+class NameExpiryOperations:
+    def __init__(
+        self, ports: Ports, gateway: CommandGateway, store: ExpiryStore, work: NameExpiryWork, jobs: JobRunner
+    ) -> None:
+        self._ports = ports
+        self._gateway = gateway
+        self._store = store
+        self._work = work
+        self._jobs = jobs
+
+    @Operation(
+        "GET",
+        NAME_EXPIRY_PATH,
+        "getNameExpiry",
+        "Read when names expire",
+        ORGANIZER,
+        scope=Scope.READ,
+        returns="The setting",
+    )
+    async def read(self, organizer: str) -> NameExpiryOut:
+        record = await self._store.find(organizer)
+        if record is None:
+            return NameExpiryOut(None)
+        setting = record.value
+        erases_at = format_timestamp(setting.erases_ms) if setting.announced else None
+        return NameExpiryOut(setting.months, setting.announced, erases_at)
+
+    @Operation(
+        "PUT",
+        NAME_EXPIRY_PATH,
+        "setNameExpiry",
+        "Let names expire",
+        ORGANIZER,
+        "Erases people from all events, some months after their last one. Call `countExpiredNames` first. "
+        "The task `names_expiring` announces each batch 14 days ahead. A change withdraws that batch.",
+        scope=Scope.WRITE,
+        example={"months": 24},
+        returns="The setting",
+        problems=("upgrade_in_progress",),
+    )
+    async def change(self, organizer: str, body: NameExpiryIn) -> NameExpiryOut:
+        stored = await self._store.find(organizer)
+        if stored and stored.value.months == body.months:
+            return await self.read(organizer)
+        if body.months is None:
+            await self._store.settings.remove(organizer, organizer)
+        else:
+            await self._require_update()
+            setting = NameExpiry(body.months, self._ports.entropy.token(8).hex())
+            await self._store.settings.update(
+                organizer, organizer, lambda _: setting, self._ports.clock.now_ms()
+            )
+        if stored:
+            await self._store.remove_entries(organizer, stored.value.batch)
+        await self._work.start_if_due(organizer)
+        return await self.read(organizer)
+
+    @Operation(
+        "POST",
+        f"{NAME_EXPIRY_PATH}/counts",
+        "countExpiredNames",
+        "Count the people whose names would expire today",
+        ORGANIZER,
+        "Erases nobody. When the job is done, its `counts` has the `expired` people, and those who have an "
+        "order that is old enough but are `spared`.",
+        scope=Scope.WRITE,
+        example={"months": 24},
+        returns="The job",
+        problems=("upgrade_in_progress",),
+    )
+    async def count(self, request: HttpRequest, key: ApiKey, body: NameCountIn) -> Created[JobOut]:
+        await self._require_update()
+        dedup_key = request.derive_bytes("job", 16).hex()
+        job = await self._jobs.start(
+            key, self._work.count_kind, CountParams(body.months), dedup_key=dedup_key
+        )
+        return job_created(job, request.language)
+
+    async def _require_update(self) -> None:
+        """The setting belongs to no event, so partition 0 shows whether the update is complete."""
+        await self._gateway.require_rules(0, Since.NAME_EXPIRY)

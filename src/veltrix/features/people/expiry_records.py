@@ -1,0 +1,67 @@
+"""Stores an organization's choice to let names expire, and the result of its latest survey."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from typing import Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.foundation.records.store import Record, RecordStore
+from veltrix.ports.registration import Ports
+
+_ENTRIES_PER_PART: Final = 500
+
+
+class NameExpiry(msgspec.Struct):
+    """The setting with its progress. All times are log time."""
+
+    months: int
+    batch: str
+    """The id under which the entries are stored. It changes with the setting and with each survey."""
+    surveyed_ms: int = 0
+    announced: int = 0
+    """How many of the first entries are people who wait for their erasure."""
+
+    @property
+    def erases_ms(self) -> int:
+        return self.surveyed_ms + limits.NAME_EXPIRY_NOTICE_DAYS * limits.DAY_MS
+
+
+class ExpiryEntry(msgspec.Struct, array_like=True):
+    """An old order that the next survey reads again. `address` is the hash of an announced person's."""
+
+    registration: str
+    address: str = ""
+
+
+class ExpiryStore:
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self._clock = ports.clock
+        self.settings = RecordStore(ports.documents, signer, ports.entropy, "name_expiry", NameExpiry)
+        self._parts = RecordStore(ports.documents, signer, ports.entropy, "expiry_entries", list[ExpiryEntry])
+
+    async def find(self, organizer: str) -> Record[NameExpiry] | None:
+        return await self.settings.get(organizer, organizer)
+
+    async def entry(self, organizer: str, batch: str, index: int) -> ExpiryEntry | None:
+        number, position = divmod(index, _ENTRIES_PER_PART)
+        part = await self._parts.get(organizer, f"{batch}/{number}")
+        return None if part is None else part.value[position]
+
+    async def entries(self, organizer: str, batch: str) -> AsyncIterator[ExpiryEntry]:
+        async for part in self._parts.scan(organizer, about=batch):
+            for entry in part.value:
+                yield entry
+
+    async def add_entries(self, organizer: str, batch: str, entries: Sequence[ExpiryEntry]) -> None:
+        for number, start in enumerate(range(0, len(entries), _ENTRIES_PER_PART)):
+            part = list(entries[start : start + _ENTRIES_PER_PART])
+            now_ms = self._clock.now_ms()
+            await self._parts.add(self._parts.new(organizer, f"{batch}/{number}", part, now_ms, about=batch))
+
+    async def remove_entries(self, organizer: str, batch: str) -> None:
+        for part in await self._parts.load_all(organizer, about=batch):
+            await self._parts.remove(organizer, part.id)

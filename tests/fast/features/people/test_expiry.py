@@ -1,0 +1,244 @@
+"""Tests the expiry of names. Events take place in March 2031, and names expire after six months."""
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from tests.support.invitations import InvitingOrganizer
+from tests.support.name_expiry import (
+    MARCH,
+    count_names,
+    expiry_setting,
+    let_names_expire,
+    pass_days,
+    run_batch,
+    skip_to,
+)
+from tests.support.outages import in_simulated_time
+from tests.support.payments.restores import EVENT, restorable_shop
+from tests.support.platform import FastPollingLog, order_body, running_platform
+from tests.support.series.bookings import FREE
+from tests.support.series.passes import OFFER, buy_pass, create_pass_sale, post_as_holder
+from tests.support.series.priced_series import PRICED, accepted, paid_order
+from tests.support.site.order_page import main_text
+from tests.support.tasks.causes import starting_in
+from veltrix.adapters.memory import MemoryLedger
+from veltrix.adapters.system import SystemClock
+from veltrix.domain import limits
+from veltrix.features.people.expiry_survey import ExpirySurvey
+from veltrix.features.privacy.export_schemas import PersonRecord
+from veltrix.features.privacy.person_records import PersonRecords
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+NEWS = {"questions": [{"key": "news", "label": "News", "kind": "permission"}]}
+DECEMBER = {"starts_at": "2031-12-01T19:00", "ends_at": "2031-12-01T21:00"}
+
+
+async def register(platform, event, name, **fields):
+    return accepted(await platform.register(event, order_body(name) | fields))
+
+
+async def names(platform, event):
+    """Return the contacts and attendees who can still be read."""
+    orders = accepted(await platform.organizer.get(f"/v1/events/{event}/registrations"))["items"]
+    people = [order["contact"] for order in orders]
+    people += [ticket["attendee"] for order in orders for ticket in order["seats"]]
+    return {person["name"] for person in people if person and person["name"]}
+
+
+async def open_event(platform, **changes):
+    return await platform.open_event(**MARCH | FREE | {"pools": [{"key": "main", "capacity": 20}]} | changes)
+
+
+async def test_names_are_counted_then_announced_and_erased_after_14_days():
+    async with running_platform() as platform:
+        old, later = await open_event(platform, form=NEWS), await open_event(platform, **DECEMBER)
+        guest = {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}}
+        await register(platform, old, "Ada", seats=[guest])
+        await register(platform, old, "Ada")
+        await register(platform, old, "Nell", answers={"news": True})
+        await register(platform, old, "Rex")
+        await register(platform, later, "Rex")
+        walk_in = order_body("Walt") | {"contact": {"name": "Walt", "email": ""}, "mail": False}
+        accepted(await platform.organizer.post(f"/v1/events/{old}/registrations", json=walk_in))
+        await skip_to(platform, "2031-09-17")
+        assert await count_names(platform) == {"expired": 0, "spared": 0}
+        await skip_to(platform, "2031-09-20")
+        assert await count_names(platform) == {"expired": 3, "spared": 2}
+        assert await expiry_setting(platform) == {"months": None, "announced": 0, "erases_at": None}
+
+        await let_names_expire(platform)
+        setting = await expiry_setting(platform)
+        assert (setting["announced"], setting["erases_at"][:10]) == (3, "2031-10-04")
+        await pass_days(13)
+        assert await names(platform, old) == {"Ada", "Gus", "Nell", "Rex", "Walt"}
+        await pass_days(1)
+        assert await names(platform, old) == {"Nell", "Rex"}
+        assert (await expiry_setting(platform))["announced"] == 0
+
+
+async def test_a_later_batch_takes_those_no_longer_spared_without_reading_old_events():
+    async with running_platform() as platform:
+        old, later = await open_event(platform, form=NEWS), await open_event(platform, **DECEMBER)
+        nell = await register(platform, old, "Nell", answers={"news": True})
+        await register(platform, old, "Nora", answers={"news": True})
+        for event in old, later:
+            await register(platform, event, "Rex")
+        await skip_to(platform, "2031-10-01")
+        await run_batch(platform)
+        path = f"/v1/registrations/{nell['registration']['id']}"
+        accepted(await platform.organizer.patch(path, json={"answers": {"news": False}}))
+        with patch.object(
+            ExpirySurvey, "add_event", autospec=True, side_effect=ExpirySurvey.add_event
+        ) as read:
+            await skip_to(platform, "2032-07-01")
+            assert (await expiry_setting(platform))["announced"] == 2
+            await pass_days(14)
+        assert [call.args[1].id for call in read.call_args_list] == [later]
+        assert (await names(platform, old), await names(platform, later)) == ({"Nora"}, set())
+
+
+async def test_a_person_who_orders_after_the_announcement_is_spared():
+    async with running_platform() as platform:
+        old, later = await open_event(platform), await open_event(platform, **DECEMBER)
+        for name in "Ada", "Bo":
+            await register(platform, old, name)
+        await skip_to(platform, "2031-10-01")
+        await let_names_expire(platform)
+        await register(platform, later, "Ada")
+        await pass_days(14)
+        assert await names(platform, old) == {"Ada"}
+
+
+async def test_an_invitation_to_a_coming_event_spares_a_person():
+    async with running_platform() as platform:
+        old, later = await open_event(platform), await open_event(platform, **DECEMBER)
+        await register(platform, old, "Ada")
+        await InvitingOrganizer(platform, later).start_inviting("ada@example.org")
+        await skip_to(platform, "2031-10-01")
+        assert await count_names(platform) == {"expired": 0, "spared": 1}
+
+
+@pytest.mark.parametrize("months", [None, 24])
+async def test_changing_the_setting_withdraws_the_announced_batch(months):
+    async with running_platform() as platform:
+        old = await open_event(platform)
+        await register(platform, old, "Ada")
+        await skip_to(platform, "2031-10-01")
+        await let_names_expire(platform)
+        await let_names_expire(platform, months)
+        await pass_days(15)
+        assert await names(platform, old) == {"Ada"}
+
+
+@pytest.mark.extended
+async def test_money_owed_either_way_and_a_postponed_event_spare_a_person():
+    async with running_platform() as platform:
+        old = await platform.open_event(**MARCH | PRICED | {"payment": {"at_door": True}})
+        postponed = await open_event(platform)
+        await paid_order(platform, old, "Paul")
+        await register(platform, old, "Dora")
+        accepted(await post_as_holder(platform, await paid_order(platform, old, "Rita"), "cancel"))
+        await register(platform, postponed, "Pia")
+        accepted(await platform.organizer.post(f"/v1/events/{postponed}/postpone", json={"notify": False}))
+        await skip_to(platform, "2031-10-01")
+        await run_batch(platform)
+        assert (await names(platform, old), await names(platform, postponed)) == ({"Dora", "Rita"}, {"Pia"})
+
+
+@pytest.mark.extended
+@in_simulated_time
+async def test_an_open_dispute_spares_the_buyer():
+    async with restorable_shop() as shop:
+        shop.event = await shop.platform.open_event(**EVENT, **starting_in(shop, days=2))
+        ada, _ = await shop.buy("Ada"), await shop.buy("Bo")
+        shop.double.dispute(ada.page)
+        await shop.settle()
+        await shop.skip_days(200)
+        await let_names_expire(shop.platform)
+        await shop.skip_days(15)
+        assert await names(shop.platform, shop.event) == {"Ada"}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("months", "expected"), [(60, {"Ada"}), (12, set())])
+async def test_a_pass_spares_its_holder_while_it_is_valid(months, expected):
+    async with running_platform() as platform:
+        _, sale = await create_pass_sale(platform, offer=OFFER | {"months": months})
+        await buy_pass(platform, sale)
+        await skip_to(platform, "2031-12-01")
+        await run_batch(platform)
+        assert await names(platform, sale) == expected
+
+
+@pytest.mark.parametrize(("last_day", "expected"), [(None, 0), ("2031-09-01", 0), ("2030-01-01", 1)])
+async def test_a_record_spares_its_person_until_as_long_after_its_end(last_day, expected):
+    record = PersonRecord("membership", "1", "Club", "Ada", "2027-01-01T00:00:00Z", last_day)
+    async with running_platform() as platform:
+        await register(platform, await open_event(platform), "Ada")
+        await skip_to(platform, "2031-10-01")
+        with patch.object(PersonRecords, "of_person", return_value=[record]):
+            assert (await count_names(platform))["expired"] == expected
+
+
+class WrongClock(SystemClock):
+    ahead_ms = 0
+
+    def now_ms(self):
+        return super().now_ms() + self.ahead_ms
+
+
+async def test_a_clock_that_is_years_ahead_of_the_logs_erases_nobody():
+    clock = WrongClock()
+    stores = {"log": FastPollingLog(1, clock=SystemClock()), "ledger": MemoryLedger(clock=SystemClock())}
+    async with running_platform(clock=clock, **stores) as platform:
+        old = await open_event(platform)
+        await register(platform, old, "Ada")
+        await let_names_expire(platform)
+        for years in 10, 11:
+            clock.ahead_ms = years * 365 * limits.DAY_MS
+            await pass_days(0)
+            assert (await expiry_setting(platform))["announced"] == 0
+        assert await names(platform, old) == {"Ada"}
+
+
+async def test_a_survey_under_a_wrong_clock_is_repeated_once_the_clock_is_corrected():
+    async with running_platform() as platform:
+        old = await open_event(platform)
+        await register(platform, old, "Ada")
+        await skip_to(platform, "2031-04-01")
+        await let_names_expire(platform)
+        await pass_days(365)
+        assert (await expiry_setting(platform))["announced"] == 1
+        await pass_days(-365)
+        await pass_days(0)
+        assert (await expiry_setting(platform))["announced"] == 0
+        await pass_days(15)
+        assert await names(platform, old) == {"Ada"}
+
+
+async def test_the_setting_is_refused_while_an_older_release_may_run():
+    async with running_platform(rules_version=15) as platform:
+        response = await platform.organizer.put("/v1/name-expiry", json={"months": 6})
+        assert response.json()["type"].endswith("upgrade_in_progress")
+
+
+async def test_the_console_counts_before_it_turns_the_expiry_on():
+    async with running_console() as (platform, _, sign_in):
+        await register(platform, await open_event(platform), "Ada")
+        await skip_to(platform, "2031-10-01")
+        browser = await sign_in()
+        await browser.open("/console/name-expiry")
+        await browser.send({"months": "6"}, "/console/name-expiry")
+        await asyncio.sleep(5)
+        assert "1 person would be erased" in await browser.open(browser.page.url.path)
+        assert (await expiry_setting(platform))["months"] is None
+        assert "6 months after" in await browser.send({})
+        await asyncio.sleep(5)
+        assert "1 person will be erased on 15 October" in main_text(
+            await browser.open("/console/name-expiry")
+        )
+        await browser.send({}, "/console/name-expiry/stop")
+        assert (await expiry_setting(platform))["months"] is None
