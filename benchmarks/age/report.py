@@ -7,6 +7,7 @@ the year before.
 import argparse
 import asyncio
 import shutil
+from collections.abc import Awaitable, Callable
 from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
@@ -24,6 +25,7 @@ from benchmarks.age.museum import MUSEUM, build_museum
 from benchmarks.age.owner import Owner
 
 _REPEATS = 5
+Measurement = Callable[[Installation], Awaitable[Table]]
 
 
 async def measure_reports(installation: Installation) -> Table:
@@ -53,7 +55,7 @@ async def measure_reports(installation: Installation) -> Table:
     return table
 
 
-async def measure(directory: Path, args: argparse.Namespace) -> Table:
+async def measure(directory: Path, args: argparse.Namespace, measurement: Measurement) -> Table:
     museum = args.museum_data or directory / "museum"
     if not museum.exists():
         museum.mkdir(parents=True)
@@ -61,14 +63,15 @@ async def measure(directory: Path, args: argparse.Namespace) -> Table:
     shutil.copytree(museum / "data", directory / "data")
     if args.engine == "sqlite":
         with closing(OneMachine(directory)) as server:
-            return await measure_reports(server)
+            return await measurement(server)
     with closing(Cluster(directory)) as cluster:
         await cluster.start(directory / "data")
-        return await measure_reports(cluster)
+        return await measurement(cluster)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+def main(measurement: Measurement, description: str) -> None:
+    """Run a measurement on the museum that the command line describes, and print its table."""
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("engine", choices=("sqlite", "postgres"))
     parser.add_argument("--dates", type=int, default=2_000)
     parser.add_argument("--orders", type=int, default=100_000)
@@ -76,7 +79,7 @@ def main() -> None:
     args = parser.parse_args()
     facts = machine.facts()
     with TemporaryDirectory(prefix="veltrix-bench-") as directory:
-        table = asyncio.run(measure(Path(directory), args))
+        table = asyncio.run(measure(Path(directory), args, measurement))
     table.add_section()
     for name, value in facts:
         table.add_row(name, value)
@@ -84,4 +87,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(measure_reports, __doc__)

@@ -28,6 +28,7 @@ EXCEPTIONS = {
     "GET /console/people/person/erase": _PERSON,
     "GET /console/events/{event}/people/{registration}/data": _PERSON,
     "SQL GROUP BY terms": Growth(STEPS, "A bank transfer can name any event, so all event ids are read."),
+    "task jobs/erasure": _PERSON,
     "task partition/0": Growth(ROWS, "After a start, all command ids are loaded into a Bloom filter."),
     "task notification/planner": Growth(STEPS, "An erasure indexes the notices since the previous erasure."),
 }

@@ -21,6 +21,7 @@ from veltrix.domain.commands import Envelope
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.formats.encoding.wire import decode_command
+from veltrix.formats.formatting.name_matching import fold_name, search_key
 
 NAME, EMAIL = "Zwetschgenbaum Quirin", "quirin.zwetschgenbaum@example.org"
 
@@ -71,6 +72,50 @@ async def test_an_erased_person_is_readable_nowhere(platform: ServerProcess) -> 
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
     assert json.loads(out)["verdict"] == "PASS"
+
+
+async def test_no_file_reveals_a_person_who_was_listed_and_then_erased_from_all_events(
+    platform: ServerProcess,
+) -> None:
+    """The name is in no file in any spelling that a search uses, and the job no longer has the address."""
+    key = await platform.key()
+    buyer, guest = person(1), person(2)
+    buyer["contact"] |= {"name": NAME, "email": EMAIL}
+    guest["seats"] = [guest["seats"][0] | {"attendee": {"name": NAME, "email": EMAIL}}]
+    async with platform.public() as http:
+        for number, body in enumerate((buyer, guest)):
+            path = f"/v1/events/{await platform.open_event(key, slug=f'evening-{number}')}/registrations"
+            assert (await http.post(path, json=body, headers={"idempotency-key": key_of(number)})).is_success
+    await until(lambda: len(platform.mails()) >= 3, "three mails")
+    keys_before = _vault_keys(platform.directory)
+
+    async with platform.organizer(key) as client, asyncio.timeout(HANG_TIMEOUT_S):
+
+        async def order_counts(text: str) -> list[int]:
+            page = (await client.get("/v1/people", params={"q": text})).json()
+            return (
+                [found["orders"] for found in page["items"]] if page["complete"] else await order_counts(text)
+            )
+
+        assert await order_counts("zwetsch") == await order_counts(EMAIL) == [2]
+        job = await client.post("/v1/people/erasures", json={"email": EMAIL})
+        while job.json()["status"] != "done" or await order_counts("zwetsch"):
+            await asyncio.sleep(0.1)
+            job = await client.get(f"/v1/jobs/{job.json()['id']}")
+        assert EMAIL not in job.text
+        assert await order_counts("person2@example.org") == [1]
+    await until(
+        lambda: not _files_containing(platform.directory / "spool", b"Zwetsch"), "the mails to be gone"
+    )
+
+    destroyed_keys = keys_before - _vault_keys(platform.directory)
+    assert len(destroyed_keys) >= 2
+    spellings = [form(word).encode() for word in NAME.split() for form in (str, fold_name, search_key)]
+    for needle in (*spellings, *destroyed_keys):
+        assert _files_containing(platform.directory, needle) == []
+    assert _count_readable_payloads(platform.directory, EMAIL, expected_total=3) == 0
+    code, out = await platform.run("audit", "--json")
+    assert code == 0, out
 
 
 def _bounce_report(notice: str) -> bytes:
