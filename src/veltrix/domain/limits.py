@@ -490,6 +490,13 @@ TICKET_RESEND_INTERVAL_S: Final = 600  # an address gets its tickets of an event
 TICKET_RESEND_ORDERS_MAX: Final = 20  # registrations of an address in an event whose tickets are sent again
 TICKET_REQUEST_INTERVAL_S: Final = 2  # interval between ticket requests from one network for an event
 TICKET_REQUEST_BURST: Final = 300  # the burst size for that rate
+REQUESTED_MAIL_NETWORK_INTERVAL_S: Final = 5  # between forms that mail a link, by network and organizer
+REQUESTED_MAIL_NETWORK_BURST: Final = 200  # a campus has one network
+REQUESTED_MAIL_ORGANIZER_INTERVAL_S: Final = 1  # between such mails in one organizer's name
+REQUESTED_MAIL_ORGANIZER_BURST: Final = 5_000
+MEMBER_CODE_INTERVAL_S: Final = 60  # between attempts to enter a member's code, by address
+MEMBER_CODE_BURST: Final = 10
+MEMBER_REMEMBERED_DAYS: Final = 180  # how long a device remembers a member's proven address
 
 # -- mail accounts and bounces -------------------------------------------------------------------
 MAIL_ATTEMPTS_MAX: Final = 8

@@ -77,6 +77,8 @@ class Refusal(StrEnum):
     ADDON_NOT_ALLOWED = "addon_not_allowed"
     PRICE_REFUSED = "price_refused"
     PAYMENT_REFUSED = "payment_refused"
+    MEMBERSHIP_REQUIRED = "membership_required"
+    TICKETS_PER_MEMBER = "seats_per_member"
     ALREADY_ENTERED = "already_entered"
     ALREADY_REGISTERED = "already_registered"
     TICKETS_PER_PERSON = "seats_per_person"
@@ -94,6 +96,7 @@ class Refusal(StrEnum):
 
 
 UNPAID_REFUSALS: Final = (Refusal.MAILBOX_UNPAID, Refusal.NETWORK_UNPAID)
+MEMBERSHIP_REFUSALS: Final = (Refusal.MEMBERSHIP_REQUIRED, Refusal.TICKETS_PER_MEMBER)
 ENTRY_REFUSALS: Final = (
     Refusal.EVENT_ENDED,
     Refusal.NOT_OPEN,
@@ -102,6 +105,7 @@ ENTRY_REFUSALS: Final = (
     Refusal.TICKET_TYPE_NOT_ON_SALE,
     Refusal.ACCESS_CODE_INVALID,
     Refusal.ACCESS_CODE_USED_UP,
+    Refusal.TICKETS_PER_MEMBER,
     Refusal.ALREADY_ENTERED,
     Refusal.ALREADY_REGISTERED,
     Refusal.TICKETS_PER_PERSON,

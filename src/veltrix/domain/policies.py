@@ -54,6 +54,8 @@ class Policy(StrEnum):
     """The organizer has not taken the ticket type off sale."""
     ACCESS_CODE = auto()
     INVITATION = auto()
+    MEMBERSHIP = auto()
+    """The buyer has proven the membership that the ticket type requires."""
     SELECTION = auto()
     """Buyers must apply for approval or enter the draw, if the event requires it."""
     LIST_PRICE = auto()
@@ -77,6 +79,7 @@ _CONDITIONS_OF_SALE: Final = frozenset(
         Policy.WITHDRAWAL,
         Policy.ACCESS_CODE,
         Policy.INVITATION,
+        Policy.MEMBERSHIP,
         Policy.SELECTION,
         Policy.LIST_PRICE,
         Policy.TRANSFER_CALENDAR,
@@ -92,7 +95,13 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
     SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
     SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
     SalesChannel.PASS: frozenset(
-        {Policy.TICKET_TYPE_WINDOW, Policy.WITHDRAWAL, Policy.ACCESS_CODE, Policy.SMALLEST_GROUP}
+        {
+            Policy.TICKET_TYPE_WINDOW,
+            Policy.WITHDRAWAL,
+            Policy.ACCESS_CODE,
+            Policy.MEMBERSHIP,
+            Policy.SMALLEST_GROUP,
+        }
     ),
     SalesChannel.REBOOKING: _CONDITIONS_OF_SALE | {Policy.OPEN_SALE, Policy.TICKET_LIMITS},
 }

@@ -149,8 +149,9 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "device": 12,
         "referral": Since.REFERRALS,
         "first_sold_ms": Since.REFERRALS,
+        "member": Since.MEMBERSHIPS,
     },
-    TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13},
+    TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13, "membership": Since.MEMBERSHIPS},
     Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
     JoinOccurrence: {
         "discounts": 13,
@@ -160,7 +161,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "ticket_terms": 15,
     },
     ChooseAddOn: {"slot": 12},
-    Move: {"slot": 12, "together": 12, "whole_type": 15},
+    Move: {"slot": 12, "together": 12, "whole_type": 15, "member": Since.MEMBERSHIPS},
     ProgrammeItem: {"slots": 12, "next_date": 13},
     SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14, "min_people": 14, "surplus": 15},
     ChangeEvent: {

@@ -29,6 +29,7 @@ from veltrix.domain.commands import (
     Envelope,
     ErasePerson,
     JoinOccurrence,
+    Move,
     RecordPayment,
     Register,
     Transfer,
@@ -99,6 +100,8 @@ class Person:
     donation_orders: int = 0
     """The registrations without tickets. Only earlier rules versions limit these and `donations`."""
     donations: int = 0
+    proven_ticket_types: tuple[str, ...] = ()
+    """The type of each ticket in the orders that the person placed as a member, sorted."""
 
     def count(self, registration: Registration, sign: int = 1) -> None:
         """Add an active registration, or subtract it if `sign` is -1."""
@@ -108,6 +111,11 @@ class Person:
             self.registrations += sign
         self.ticket_count += sign * len(registration.tickets())
         self.donations += sign * len(registration.donations())
+        if registration.memberships:
+            counts = Counter(self.proven_ticket_types)
+            for type_key in registration.proven_ticket_types():
+                counts[type_key] += sign
+            self.proven_ticket_types = tuple(sorted(counts.elements()))
 
 
 @dataclass(slots=True)
@@ -163,10 +171,13 @@ class EventState:
     """Tracks when tickets become unusable because their days or time slot are over or cancelled."""
     exclusive_slots: set[str] = field(init=False, compare=False, repr=False)
     """The keys of the slots that take only one order."""
+    has_member_types: bool = field(init=False, compare=False, repr=False)
+    """Whether a ticket type requires a membership list."""
 
     def __post_init__(self) -> None:
         self.lapses = Lapses(self.event.spec)
         self.exclusive_slots = exclusive_slot_keys(self.event.spec)
+        self.has_member_types = bool(self.event.spec.membership_lists)
 
     def first_lapsed(self, now_ms: int) -> Registration | None:
         """Return the next registration with a waitlisted ticket whose days or slot are over or cancelled."""
@@ -292,6 +303,7 @@ class EventState:
         self.event = event
         self.lapses = Lapses(event.spec)
         self.exclusive_slots = exclusive_slot_keys(event.spec)
+        self.has_member_types = bool(event.spec.membership_lists)
         self._locked = None
         self.is_waitlist_checked = False
         self._needs.clear()
@@ -363,6 +375,8 @@ def collect_needs(envelope: Envelope, needs: RequiredKeys) -> None:
             needs.people.add((envelope.event, body.declined_person))
         elif isinstance(body, AddTicket) and body.allowance:
             needs.people.add((envelope.event, body.allowance.person))
+        elif isinstance(body, Move) and body.member:
+            needs.people.add((envelope.event, body.member.person))
 
 
 def stays_loaded(registration: Registration) -> bool:

@@ -27,20 +27,33 @@ from tests.support.domain.random_commands import (
     CommandGenerator,
     Intent,
     any_intent,
+    any_member_proof,
     any_spec,
     random_intent_of_kind,
+    with_membership_lists,
 )
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
-from veltrix.domain.commands import ChangeAnswers, CreateEvent, Envelope, OpenEvent, RecordPayment, Transfer
+from veltrix.domain.commands import (
+    Actor,
+    ChangeAnswers,
+    CreateEvent,
+    Envelope,
+    Move,
+    OpenEvent,
+    RecordPayment,
+    Register,
+    Transfer,
+)
 from veltrix.domain.decider import Judgement
-from veltrix.domain.events.event import EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Outcome
+from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.legacy import limits as legacy_limits
 from veltrix.domain.state import EventState, PartitionState, evolve
+from veltrix.domain.values import replace
 from veltrix.domain.waitlist import addon_key
 
 NEWLY_SEATED = (FactKind.REGISTRATION_CONFIRMED, FactKind.REGISTRATION_HELD)
@@ -77,12 +90,15 @@ class RulesMachine(RuleBasedStateMachine):
     def publish(self, random: Random) -> None:
         """Create and open two random events."""
         for slug in ("first", "second"):
-            spec = any_spec(random, slug, self.model_version)
+            spec = self.random_spec(random, slug)
             note_step(f"{spec}")
             judgement = self.decide(self.partition.envelope(CreateEvent(spec, "key_hash")))
             assert judgement.decision.outcome is Outcome.ACCEPTED, judgement.decision.detail
             self.generator.events.append(judgement.decision.event)
             self.decide(self.partition.envelope(OpenEvent(), judgement.decision.event))
+
+    def random_spec(self, random: Random, slug: str) -> EventSpec:
+        return any_spec(random, slug, self.model_version)
 
     @rule(random=st.randoms(use_true_random=True))
     def register_several(self, random: Random) -> None:
@@ -360,6 +376,33 @@ class OldRulesMachine(RulesMachine):
     rules_version = 3
 
 
+class MembersMachine(RulesMachine):
+    """Variant in which ticket types require membership lists, and most buyers bring a proof."""
+
+    rules_version = limits.NEWEST_RULES
+
+    def __init__(self, random: Random) -> None:
+        super().__init__()
+        self.random = random
+        self.refusals = Counter[Refusal | None]()
+
+    def random_spec(self, random: Random, slug: str) -> EventSpec:
+        return with_membership_lists(random, super().random_spec(random, slug))
+
+    def decide(self, envelope: Envelope) -> Judgement:
+        body = envelope.body
+        if envelope.actor is Actor.REGISTRANT and isinstance(body, Register):
+            body.person = f"person-{self.random.randrange(2)}"  # few buyers soon reach their limits
+            body.member = any_member_proof(self.random, body.person)
+        elif envelope.actor is Actor.REGISTRANT and isinstance(body, Move):
+            event = self.partition.state.events.get(envelope.event)
+            if event and (order := event.registrations.get(body.registration)):
+                envelope.body = replace(body, member=any_member_proof(self.random, order.person))
+        judgement = super().decide(envelope)
+        self.refusals[judgement.decision.refusal] += 1
+        return judgement
+
+
 # Skip Hypothesis' explain phase, which traces every line for minutes. The shrunk example is enough.
 without_explaining = settings(phases=[phase for phase in Phase if phase is not Phase.explain])
 
@@ -397,3 +440,16 @@ def test_rules_match_the_model_on_long_random_walks(
     for _ in range(120):
         machine.act(any_intent(random, machine.model_version))
         machine.state_matches_model()
+
+
+def test_rules_for_members_match_the_model_on_random_walks():
+    refusals = Counter[Refusal | None]()
+    for seed in range(20):
+        random = Random(seed)
+        machine = MembersMachine(random)
+        machine.publish(random)
+        for _ in range(120):
+            machine.act(any_intent(random, machine.model_version))
+        machine.state_matches_model()
+        refusals += machine.refusals
+    assert min(refusals[Refusal.MEMBERSHIP_REQUIRED], refusals[Refusal.TICKETS_PER_MEMBER]) >= 10

@@ -40,6 +40,7 @@ from veltrix.domain.events.event import (
     EventSpec,
     Form,
     Holds,
+    MembershipTerms,
     OnlinePayment,
     PassTerms,
     PaymentTerms,
@@ -246,6 +247,23 @@ def register(reasons: Reasons) -> Judgement:
         payment=PaymentMethod.AT_DOOR if R.PAYMENT_REFUSED in reasons else UNSET,
         prices=(5,) if R.PRICE_REFUSED in reasons else UNSET,
         **sender_for(reasons),
+    )
+
+
+def register_as_member(reasons: Reasons) -> Judgement:
+    """Order tickets of two lists."""
+    partition = reasons.partition()
+    ticket_types = tuple(make_ticket_type(key, membership=MembershipTerms(key)) for key in ("club", "choir"))
+    event = partition.create(event_spec(ticket_types=ticket_types, one_per_email=True))
+    if R.ALREADY_REGISTERED in reasons:
+        partition.registered(event, "club", person="we", actor=Actor.ORGANIZER)
+    return partition.register(
+        event,
+        *["club"] * (2 if R.TICKETS_PER_MEMBER in reasons else 1),
+        "choir",
+        person="we",
+        payment=PaymentMethod.AT_DOOR if R.PAYMENT_REFUSED in reasons else UNSET,
+        memberships={"club": 1, "choir": 0 if R.MEMBERSHIP_REQUIRED in reasons else 1},
     )
 
 
@@ -580,6 +598,12 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
         R.FULL,
         R.WAITLIST_FULL,
     ),
+    register_as_member: (
+        R.PAYMENT_REFUSED,
+        R.MEMBERSHIP_REQUIRED,
+        R.TICKETS_PER_MEMBER,
+        R.ALREADY_REGISTERED,
+    ),
     register_unpaid: (R.WAITLIST_FULL, R.MAILBOX_UNPAID, R.NETWORK_UNPAID),
     confirm_hold: (*COMMON_REASONS, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
     approve: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
@@ -674,6 +698,7 @@ NOT_IN_RULES_1 = {
 }
 # Further reasons to skip under rules version 1. `set(R)` skips the whole case.
 NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
+    register_as_member: set(R),
     register_unpaid: set(R),
     change_seats: set(R),
     approve: set(R),
@@ -737,7 +762,7 @@ UNRELATED_PAIRS = {
     (R.NETWORK_UNPAID, R.ENTRY_LOCKED),
     (R.ENTRY_LOCKED, R.SEAT_NOT_OFFERED),
     (R.DRAW_NOT_DUE, R.WINDOW_NOT_OPEN_YET),
-    (R.PAYMENT_REFUSED, R.ALREADY_ENTERED),
+    (R.TICKETS_PER_MEMBER, R.ALREADY_ENTERED),
     (R.INVITATION_USED, R.UNKNOWN_REGISTRATION),
     (R.NOT_ACTIVE, R.NOT_APPLIED),
     (R.NOT_APPLIED, R.NOT_HELD),

@@ -89,6 +89,7 @@ OTHER_TYPE_SETTINGS = {
     "divide the price without changing it": "tax_parts worth_minor",
     "vary a setting that the matrix has": "opens_at needs_approval group",
     "are set by the sale of a pass": "card",
+    "need a mailed proof, which `test_buying.py` tries on each way": "membership",
 }
 """Ticket type settings that the matrix need not cover, keyed by the reason."""
 

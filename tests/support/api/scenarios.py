@@ -17,6 +17,7 @@ from tests.support.console.browsing import mails
 from tests.support.draws import open_draw
 from tests.support.filling.organizers import picture
 from tests.support.invoices.business import COMPANY, SELLER
+from tests.support.memberships.buying import club_event, code_in, create_club, member_mails
 from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
 from tests.support.payments import refunds, shop
 from tests.support.payments.questions import StatementImporter, statement
@@ -176,6 +177,14 @@ async def holders(walk):
     await walk("liftMailLimit", public=True, proof=mail_token)
     for name in "sendTickets", "sendMyTickets":
         await walk(name, {"email": "cy@example.org"}, public=True)
+
+
+async def membership_proofs(walk):
+    await create_club(walk.platform, "ada@example.org")
+    walk.params["event"] = await walk.platform.open_event(**club_event())
+    await walk("sendMembershipCode", public=True)
+    entered = {"email": "ada@example.org", "code": code_in((await member_mails(walk.platform))[-1][1])}
+    await walk.read("proveMembership", body=entered)
 
 
 async def door(walk):
@@ -440,7 +449,7 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, name_expiry, online_payments,
-    memberships, event_parts, answer_files, invitations, draws, reserved_seats,
+    memberships, membership_proofs, event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
 """The scenarios that cover the mutating operations."""
 

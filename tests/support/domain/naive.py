@@ -77,6 +77,7 @@ class ModelRegistration:
     external_ref: str | None = None
     method: str | None = None
     paid: int = 0
+    memberships: dict[str, int] = field(default_factory=dict)
 
     def active_items(self) -> list[ModelItem]:
         """Return the tickets and add-ons that were not cancelled individually."""

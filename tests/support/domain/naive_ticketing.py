@@ -36,7 +36,7 @@ from tests.support.domain.naive import (
 )
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.events.event import AccessCode, EventStatus
+from veltrix.domain.events.event import AccessCode, EventStatus, MembershipTerms
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import RegistrationStatus as Status
 from veltrix.domain.outcomes import Refusal
@@ -162,6 +162,26 @@ def use_count(event: ModelEvent, name: str) -> int:
         (registration.code == name) + sum(ticket.code == name for ticket in registration.tickets())
         for registration in active
     )
+
+
+def required_lists(event: ModelEvent) -> dict[str, MembershipTerms]:
+    return {each.key: each.membership for each in event.spec.ticket_types if each.membership}
+
+
+def member_refusals(
+    event: ModelEvent, person: str, memberships: dict[str, int], keys: list[str], own: object = None
+) -> set[Refusal]:
+    """Check tickets against a proof, beside those in the person's member orders other than `own`."""
+    orders = [order for order in event.of_person(person) if order.memberships and order is not own]
+    held = [item.ticket_type for order in orders for item in order.tickets()]
+    refusals = set()
+    for key, terms in required_lists(event).items():
+        allowed = terms.per_member * memberships.get(terms.list_id, 0)
+        if key in keys and not allowed:
+            refusals.add(Refusal.MEMBERSHIP_REQUIRED)
+        elif key in keys and (held + keys).count(key) > allowed:
+            refusals.add(Refusal.TICKETS_PER_MEMBER)
+    return refusals
 
 
 class TicketingReferenceModel(ReferenceModel):
@@ -379,6 +399,9 @@ class TicketingReferenceModel(ReferenceModel):
         if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
             refusals.add(Refusal.PARTY_TOO_LARGE)
         refusals |= person_refusals(event, body.person, len(body.ticket_types))
+        memberships = body.member.memberships if body.member else {}
+        if is_buyer:
+            refusals |= member_refusals(event, body.person, memberships, list(body.ticket_types))
         if refusals:
             return refusals
         needs = event.pool_demand(list(body.ticket_types))
@@ -392,6 +415,7 @@ class TicketingReferenceModel(ReferenceModel):
             new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.payload.key_id
         )
         registration.method = self._payment_method(event, body)
+        registration.memberships = memberships
         if event.has_room(needs) and not must_queue(event, needs):
             registration.status = Status.CONFIRMED
         elif spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
@@ -668,6 +692,12 @@ class TicketingReferenceModel(ReferenceModel):
                 self._grant_addon(event, registration, item, price_increase)
         elif item.ticket_number is not None:
             item.requested_offset = offset
+        if is_buyer:
+            memberships = body.member.memberships if body.member else {}
+            keys = [key, *(other.ticket_type for other in registration.tickets() if other.ticket_type == key)]
+            if refusals := member_refusals(event, registration.person, memberships, keys, own=registration):
+                return refusals
+            registration.memberships = registration.memberships | memberships
         item.ticket_type, item.price = key, price
         return self._reprice(registration, FactKind.REGISTRATION_MOVED)
 
@@ -705,6 +735,11 @@ class TicketingReferenceModel(ReferenceModel):
             refusals.add(Refusal.NOT_ACTIVE)
         if envelope.actor is Actor.REGISTRANT and not event.spec.passing_on:
             refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
+        keys = {
+            each.ticket_type for each in registration.tickets() if body.ticket_number in (None, each.number)
+        }
+        if envelope.actor is Actor.REGISTRANT and keys & required_lists(event).keys():
+            refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
         if not affected:
             refusals.add(Refusal.UNKNOWN_TICKET)
         if any(other.checked_in_ms is not None for other in affected):
@@ -729,6 +764,8 @@ class TicketingReferenceModel(ReferenceModel):
             elif other.key_id is None:
                 other.holder += 1
         if body.ticket_number is None:
+            if body.person != registration.person:
+                registration.memberships = {}
             registration.person, registration.key_id = body.person, body.payload.key_id
             registration.holder += 1
         return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
@@ -952,8 +989,11 @@ class TicketingReferenceModel(ReferenceModel):
         needs = event.pool_demand([item.ticket_type for item in tickets])
         uses = Counter(item.code for item in tickets)
         codes = codes_of(event)
+        keys = [item.ticket_type for item in tickets]
+        as_member = member_refusals(event, registration.person, registration.memberships, keys)
         return (
             body.person == registration.person
+            and Refusal.TICKETS_PER_MEMBER not in as_member
             and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
             and self.now < event.ends_ms()
             and registration.paid >= sum(item.price for item in tickets)

@@ -19,6 +19,7 @@ from veltrix.domain.commands import (
     Envelope,
     Guest,
     Invited,
+    MemberProof,
     OpenEvent,
     Register,
 )
@@ -160,6 +161,7 @@ class Partition:
         origin: Origin | UnsetType = UNSET,
         verifiable: bool | UnsetType = UNSET,
         seats: tuple[str | None, ...] | UnsetType = UNSET,
+        memberships: dict[str, int] | None = None,
         **options: Any,
     ) -> Judgement:
         """Request one ticket of each type, by default `std`, as a new person unless one is named.
@@ -174,6 +176,8 @@ class Partition:
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
         body.visit, body.invitation, body.origin, body.verifiable = visit, invitation, origin, verifiable
         body.seats = seats
+        if memberships is not None:
+            body.member = MemberProof(person, memberships)
         if addons:
             body.addons = tuple(ChosenAddOn(ticket_number, key) for ticket_number, key in addons)
         if guests:

@@ -34,6 +34,7 @@ from veltrix.domain.events.event import (
     EventSpec,
     Form,
     Holds,
+    MembershipTerms,
     PaymentTerms,
     PoolSpec,
     Waitlist,
@@ -79,6 +80,7 @@ CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "co
 UNTIL_EVENT_END_S = 9_187_200  # from NOW_MS to the end of the generated events
 UNTIL_DAY_BEFORE_EVENT_S = 9_072_000  # from NOW_MS to the day before they start
 PERSON_COUNT = 12
+MEMBERSHIP_LISTS = ("club", "students")
 
 
 def any_waitlist(random: Random) -> Waitlist | None:
@@ -195,6 +197,24 @@ def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
             replace(ticket_type, **overrides.get(ticket_type.key, {})) for ticket_type in spec.ticket_types
         ),
     )
+
+
+def with_membership_lists(random: Random, spec: EventSpec) -> EventSpec:
+    """Let three ticket types require one of two lists."""
+    terms = {
+        key: MembershipTerms(random.choice(MEMBERSHIP_LISTS), random.choice([1, 1, 2]))
+        for key in ("std", "veg", "vip")
+    }
+    ticket_types = tuple(replace(each, membership=terms.get(each.key)) for each in spec.ticket_types)
+    return replace(spec, ticket_types=ticket_types)
+
+
+def any_member_proof(random: Random, person: str) -> commands.MemberProof | UnsetType:
+    """Return the result of looking a buyer up in some of the lists, or sometimes no proof."""
+    if random.random() < 0.15:
+        return UNSET
+    list_ids = random.sample(MEMBERSHIP_LISTS, random.choice([1, 2, 2, 2]))
+    return commands.MemberProof(person, {list_id: random.choice([0, 1, 1, 1, 1, 2]) for list_id in list_ids})
 
 
 def _any_plain_spec(random: Random, slug: str) -> EventSpec:

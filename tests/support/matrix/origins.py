@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 
 from tests.support.console.forms import form_of
 from tests.support.matrix.sales import shifted
+from tests.support.memberships.buying import CLUB
 from tests.support.platform import new_idempotency_key
 from tests.support.rescheduling import TRANSFER, EventClient
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
@@ -97,6 +98,7 @@ SAMPLES = FORM_SAMPLES | {
     "chosen price": _second_type(minimum_minor=1000, worth_minor=1000),
     "tax": _second_type(tax_percent=19, tax_parts=[{"title": "Food", "amount_minor": 500, "tax_percent": 7}]),
     "type with approval": _second_type(needs_approval=True),
+    "type for members": _second_type(membership={"list": CLUB, "per_member": 2}),
 }
 TICKET_FORMS = {
     "single-use codes": (

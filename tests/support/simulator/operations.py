@@ -46,6 +46,7 @@ SKIPPED_OPERATIONS = {
     "need an invoice of an earlier release": "reissueInvoices",
     "need a payment of an earlier release": "markTestPayment",
     "take effect only after weeks": "setNameExpiry countExpiredNames",
+    "mail a member's code, and store nothing": "sendMembershipCode",
     "stop work": "stopJob stopMessage",
     "configure later mails": (
         "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "

@@ -174,6 +174,18 @@ class Invited(Struct, frozen=True):
     applications: tuple[str, ...] = ()
 
 
+class MemberProof(Struct, frozen=True):
+    """The sender of the command has verified the address of `person`, and looked it up in membership lists.
+
+    `memberships` has the number of current memberships by list id. They are `carried` over, without a new
+    check, from a pass to its visits, and from an order whose date was moved or cancelled.
+    """
+
+    person: str
+    memberships: dict[str, int]
+    carried: bool = False
+
+
 class Register(Struct):
     """Register for one ticket of each type in `ticket_types`: all of them or none.
 
@@ -233,6 +245,7 @@ class Register(Struct):
     """The label of the link that brought the buyer."""
     first_sold_ms: int | UnsetType = UNSET
     """In a rebooking, the date of sale of the old registration."""
+    member: MemberProof | UnsetType = UNSET
 
 
 class Approve(Struct, frozen=True):
@@ -369,6 +382,7 @@ class Move(Struct, frozen=True):
     """Further tickets that move to the same slot and keep their types: all of them, or none."""
     whole_type: bool | UnsetType = field(default=UNSET, name="whole_category")
     """Whether the organizer also changes the order's other tickets of the same type."""
+    member: MemberProof | UnsetType = UNSET
 
 
 class ChangeSeats(Struct, frozen=True):

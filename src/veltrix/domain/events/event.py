@@ -111,6 +111,13 @@ class PassTerms(Struct, frozen=True):
     visit_ticket_type: str = field(name="ticket")
 
 
+class MembershipTerms(Struct, frozen=True):
+    """Restricts a ticket type to the members of a list, each of whom may have `per_member` such tickets."""
+
+    list_id: str = field(name="list")
+    per_member: int = 1
+
+
 class TicketType(Struct, frozen=True):
     """What can be bought, at which price (in minor units, such as cents) and from which capacity pools."""
 
@@ -150,6 +157,7 @@ class TicketType(Struct, frozen=True):
     """Whether the organizer ended the sale at once, instead of scheduling its end. Set only by the rules."""
     admits: AddedLater[int] = 1
     """People per ticket: several for a group (`orders/groups.py`), 0 for a donation, which has no pools."""
+    membership: AddedLater[MembershipTerms | None] = None
 
     @property
     def is_donation(self) -> bool:
@@ -393,6 +401,16 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
             if ticket_type.needs_approval and ticket_type.key in tickets:
                 return True
         return self.needs_approval and not self.are_donations(tickets)
+
+    def membership_terms(self, type_key: str) -> MembershipTerms | None:
+        """Return the list that a ticket type requires; None if it requires none or does not exist."""
+        ticket_type = self.ticket_type(type_key)
+        return None if ticket_type is None else ticket_type.membership
+
+    @property
+    def membership_lists(self) -> set[str]:
+        """The ids of the lists that the ticket types require."""
+        return {ticket_type.membership.list_id for ticket_type in self.ticket_types if ticket_type.membership}
 
     def without_code_texts(self) -> EventSpec:
         return replace(self, access_codes=tuple(replace(code, encrypted=None) for code in self.access_codes))

@@ -382,6 +382,7 @@ class NoticeKind(StrEnum):
     ADDRESS_CHANGED = "address_changed", _LETTER
     ADDRESS_CORRECTED = "address_corrected", _LETTER
     MY_TICKETS = "my_tickets", _LETTER
+    MEMBERSHIP_LINK = "membership_link", _LETTER
     COMBINED = "combined", _LETTER
     LOW_BOOKINGS = "low_bookings", _LETTER
     TASKS = "tasks", _LETTER

@@ -441,7 +441,7 @@ def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str
 
 def _may_substitute(spec: EventSpec, step: TicketType, other: TicketType, code: AccessCode | None) -> bool:
     """Whether the buyer of `step` may get `other` instead."""
-    if other.addon_to is not None or step.addon_to is not None:
+    if other.addon_to is not None or step.addon_to is not None or other.membership != step.membership:
         return False
     locked = locked_ticket_types(spec)
     if code is None:

@@ -293,6 +293,8 @@ class Registration(OrderItems, Struct):
     """The label of the link that brought the buyer. No rule reads it (since rules 16)."""
     first_sold_ms: int | UnsetType = UNSET
     """`sold_ms` of the registration from which the tickets were transferred or rebooked (since rules 16)."""
+    memberships: dict[str, int] | UnsetType = UNSET
+    """Set if the contact proved their address as a member: `MemberProof.memberships` (since rules 16)."""
 
     @property
     def sold_ms(self) -> int:
@@ -309,7 +311,13 @@ class Registration(OrderItems, Struct):
     @property
     def has_fixed_address(self) -> bool:
         """Whether only the organizer may change the contact's address."""
+        if self.memberships is not UNSET:
+            return True
         return bool(self.approved) or self.status is RegistrationStatus.ENTERED
+
+    def proven_ticket_types(self) -> list[str]:
+        """Return the type of each ticket if the contact ordered as a member, and otherwise nothing."""
+        return [ticket.ticket_type for ticket in self.tickets()] if self.memberships else []
 
     @property
     def is_application(self) -> bool:
@@ -551,6 +559,7 @@ class Registration(OrderItems, Struct):
             self.donor_invitation,
             self.referral,
             self.first_sold_ms,
+            self.memberships,
         )
 
 

@@ -56,6 +56,7 @@ from veltrix.domain.rules.lookup import (
     next_version,
     tickets_with,
 )
+from veltrix.domain.rules.memberships import prove_move, unproven_refusal
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
@@ -94,6 +95,8 @@ def move(context: Context, body: Move) -> StepResult:
         return refusal
     old_ticket, new_ticket = (active_ticket(version, body.ticket_number) for version in (registration, after))
     if old_ticket and new_ticket and old_ticket.ticket_type != new_ticket.ticket_type:
+        if refusal := prove_move(context, body, registration, after):
+            return refusal
         if context.by_registrant:
             # A downgrade counts as a partial return, which may cost a quantity discount and a fee.
             fee_basis = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
@@ -412,7 +415,7 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
     added = item_count(context.event.spec, body.ticket_type) if counts_as_ticket else 0
     if context.count_tickets(_party(registration)) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
-    return person_limit_refusal(
+    return unproven_refusal(context, [body.ticket_type]) or person_limit_refusal(
         context, allowance.person, len(context.tickets_of(registration)) + added, [registration]
     )
 

@@ -30,6 +30,7 @@ from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules.addons import redecide_addons
 from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.memberships import reinstatement_refusal
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason, tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots
@@ -77,7 +78,11 @@ def readmit(
     invitation = UNSET if before.uses_invitation else before.invitation
     if invitation is not UNSET and is_invitation_used(event.code_uses, invitation):
         return refused(Refusal.INVITATION_USED, "its invitation was used meanwhile")
-    return duplicate or person_limit_refusal(context, after.person, len(context.tickets_of(after)))
+    return (
+        reinstatement_refusal(context, after)
+        or duplicate
+        or person_limit_refusal(context, after.person, len(context.tickets_of(after)))
+    )
 
 
 def _keep_usable_tickets(

@@ -73,6 +73,7 @@ from veltrix.domain.rules.admission import (
 )
 from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
 from veltrix.domain.rules.lookup import active_addons, next_version, payment_of
+from veltrix.domain.rules.memberships import new_order_refusal
 from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
 from veltrix.domain.rules.transfers import with_next_holder
@@ -127,6 +128,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
             slot_refusal = with_slots
         else:
             body = with_slots
+    event = context.event_state
     sale_refusal = closed_refusal(context)
     refusal = (
         (None if sale_refusal and _is_added_while_closed(context, body) else sale_refusal)
@@ -138,8 +140,8 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or combination_refusal(context, body)
         or price_refusal(context, body)
         or payment_method_refusal(context, body)
+        or (new_order_refusal(context, body, replaced) if event.has_member_types else None)
     )
-    event = context.event_state
     people = len(context.tickets_among(body.ticket_types))
     if not refusal and people and event.event.has_pending_draw and _is_subject_to_selection(context, body):
         return _enter_draw(context, body)
@@ -371,6 +373,8 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     registration.visit = body.visit
     registration.referral = body.referral
     registration.first_sold_ms = body.first_sold_ms
+    if body.member is not UNSET:
+        registration.memberships = body.member.memberships
     if body.invitation is UNSET:
         registration.origin = body.origin
     elif only_donates(context, body):

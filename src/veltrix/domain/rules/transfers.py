@@ -124,14 +124,15 @@ def splits_off(registration: Registration, number: int) -> bool:
 def may_transfer(spec: EventSpec, registration: Registration, ticket_number: int | None) -> bool:
     """Return whether the holder may transfer this ticket, or all tickets if its number is None.
 
-    Tickets that need approval cannot be transferred, because the approval is personal.
+    Tickets that need approval or a membership cannot be transferred, because both are personal.
     """
     type_keys = [
         ticket.ticket_type
         for ticket in registration.tickets_and_donations()
         if ticket_number in (None, ticket.number)
     ]
-    is_personal = spec.needs_approval or spec.needs_approval_for(type_keys)
+    is_for_members = any(spec.membership_terms(key) for key in type_keys)
+    is_personal = spec.needs_approval or spec.needs_approval_for(type_keys) or is_for_members
     is_allowed = spec.passing_on or is_gift_pass(spec, registration)
     return is_allowed and registration.status not in UNDECIDED and not is_personal
 
@@ -165,6 +166,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
     )
     if body.person == registration.person:
         return accepted(_transfer_fact(context, body, registration, after))
+    after.memberships = UNSET  # the new holder has proven nothing
     # Mark the tickets that were cancelled earlier, which the new holder must not see.
     after.items = tuple(
         ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.items
@@ -332,6 +334,8 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an approval is for the address that applied")
         if context.by_registrant and registration.status is RegistrationStatus.ENTERED:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an entry is for the address that confirmed it")
+        if context.by_registrant and registration.memberships is not UNSET:
+            return refused(Refusal.ORGANIZER_MUST_CHANGE, "a member's order is for the proven address")
         if body.person != registration.person and (
             refusal := person_limit_refusal(context, body.person, len(context.tickets_of(registration)))
         ):

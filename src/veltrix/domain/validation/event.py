@@ -80,6 +80,7 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_TICKET_TYPE_MA
         *check_admits(spec),
         # Newer settings come last, because replaying old commands must report faults in the same order.
         *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
+        *_check_memberships(spec),
     ]
 
 
@@ -433,6 +434,20 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
             yield Fault(path, "approval_of_addon")
         elif ticket_type.needs_approval and in_series:
             yield Fault(path, "approval_in_series")
+
+
+def _check_memberships(spec: EventSpec) -> Iterator[Fault]:
+    """Validate the ticket types that require a list. Add-ons can be chosen later, without any proof."""
+    for ticket_type in spec.ticket_types:
+        terms = ticket_type.membership
+        if terms is None:
+            continue
+        path = f"categories.{ticket_type.key}.membership"
+        if not ticket_type.is_for_people:
+            yield Fault(path, "membership_of_addon")
+        if not 1 <= terms.per_member <= limits.TICKETS_PER_REGISTRATION_MAX:
+            params = {"given": terms.per_member, "most": limits.TICKETS_PER_REGISTRATION_MAX}
+            yield Fault(f"{path}.per_member", "outside_one_to", params)
 
 
 def _check_draw(spec: EventSpec) -> Iterator[Fault]:

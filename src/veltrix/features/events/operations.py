@@ -48,7 +48,12 @@ from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
-from veltrix.foundation.commands.feature_interfaces import EventRecords, HelperLinks, SeriesReader
+from veltrix.foundation.commands.feature_interfaces import (
+    EventRecords,
+    HelperLinks,
+    MembershipVerifier,
+    SeriesReader,
+)
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.foundation.schemas.event_parsing import faults_in_body, parse_event_spec
@@ -72,7 +77,7 @@ from veltrix.foundation.web.operations import (
     Operation,
     QueryParam,
 )
-from veltrix.foundation.web.problems import Problem, invalid_body, invalid_query
+from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.foundation.web.requests import (
     Created,
     HttpRequest,
@@ -192,7 +197,9 @@ class EventOperations:
         series_reader: SeriesReader,
         records: EventRecords,
         helper_links: HelperLinks,
+        memberships: MembershipVerifier,
     ) -> None:
+        self._memberships = memberships
         self._helper_links = helper_links
         self._log = ports.log
         self._queries = ports.queries
@@ -234,6 +241,8 @@ class EventOperations:
         spec, faults = parse_event_spec(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
         faults = faults or check_plausible(spec, self._clock.now_ms())
+        if not request.in_process:  # the copy of an old event must succeed, so that it can be corrected
+            faults += await self._unknown_list_faults(organizer, spec, known=set())
         if faults:
             raise invalid_body(*faults)
         spec = replace(spec, series=request.series)
@@ -437,6 +446,7 @@ class EventOperations:
                 check_taken_seats(event.spec, spec, taken_seats, taken_by_pool), merged_body
             )
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
+        faults += await self._unknown_list_faults(event.organizer, spec, known=event.spec.membership_lists)
         if not faults and request.organizer_key.is_member:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]
         if faults:
@@ -451,6 +461,19 @@ class EventOperations:
             keep_sold_vat=merged_body.keep_sold_vat or UNSET,
             unordered_before_seq=before_seq,
         )
+
+    async def _unknown_list_faults(
+        self, organizer: str, spec: EventSpec, known: set[str]
+    ) -> list[FieldFault]:
+        """Return a fault for each ticket type that newly requires a membership list that does not exist."""
+        faults = []
+        for index, ticket_type in enumerate(spec.ticket_types):
+            terms = ticket_type.membership
+            if terms is None or terms.list_id in known:
+                continue
+            if not await self._memberships.has_list(organizer, terms.list_id):
+                faults.append(FieldFault(f"/categories/{index}/membership/list", "no_membership_list"))
+        return faults
 
     async def _unordered_types(self, view: EventView, spec: EventSpec) -> tuple[list[str], int | UnsetType]:
         """Return the ticket types that may get new pools because they have no active orders.

@@ -9,6 +9,7 @@ from veltrix.domain.rules_versions import Since
 from veltrix.features.memberships.editing import LIST_PATH, LISTS_PATH, ListEditor
 from veltrix.features.memberships.schemas import MembershipListIn, MembershipListOut, MembershipListPage
 from veltrix.features.memberships.store import LIST_PREFIX, MembershipList
+from veltrix.features.memberships.usage import ListUsage
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.sanitizing import has_encoding_error, has_visible_text
@@ -23,7 +24,8 @@ _EXAMPLE: Final = {"name": "Club members", "domains": ["uni.example.org"]}
 
 
 class MembershipListOperations:
-    def __init__(self, editor: ListEditor, gateway: CommandGateway, clock: Clock) -> None:
+    def __init__(self, editor: ListEditor, usage: ListUsage, gateway: CommandGateway, clock: Clock) -> None:
+        self._usage = usage
         self._editor = editor
         self._store = editor.store
         self._gateway = gateway
@@ -104,12 +106,14 @@ class MembershipListOperations:
         "removeMembershipList",
         "Delete a membership list",
         MEMBERSHIPS,
-        "Its memberships are deleted too. Tickets stay valid.",
+        "Its memberships are deleted too. Tickets stay valid. Refused while a category of an unfinished "
+        "event or of a series requires the list.",
         scope=Scope.WRITE,
-        problems=("not_found",),
+        problems=("not_found", "invalid_body"),
     )
-    async def remove(self, organizer: str, membership_list_id: str) -> None:
+    async def remove(self, request: HttpRequest, organizer: str, membership_list_id: str) -> None:
         async with self._editor.locked(organizer, membership_list_id):
+            await self._usage.require_unused(organizer, membership_list_id, request.language)
             await self._store.delete(organizer, membership_list_id)
 
     async def _described(self, organizer: str, membership_list: MembershipList) -> MembershipListOut:

@@ -27,19 +27,21 @@ from veltrix.domain.commands import (
     ConfirmHold,
     Envelope,
     ExtendHold,
+    MemberProof,
     Move,
     ReleaseHold,
     Transfer,
     VerifyEntry,
 )
 from veltrix.domain.credentials import TICKET_LINK_PREFIX, Link
+from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.holder_versions import earlier_versions
 from veltrix.domain.orders.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
-from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
+from veltrix.domain.outcomes import ENTRY_REFUSALS, MEMBERSHIP_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.domain.rules_versions import Since
 from veltrix.features.registrations.access import RegistrationAccess
@@ -51,7 +53,7 @@ from veltrix.formats.formatting.email_addresses import canonical_email, cleaned_
 from veltrix.foundation.commands.buyers import previous_holders
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.feature_interfaces import OrderInvoices, SeriesReader
+from veltrix.foundation.commands.feature_interfaces import MembershipVerifier, OrderInvoices, SeriesReader
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.foundation.commands.waitlist_positions import WaitlistPositions
@@ -63,6 +65,7 @@ from veltrix.foundation.schemas.registration_requests import (
     Answers,
     Contact,
     Key,
+    MembershipProof,
     Metadata,
     TicketNumber,
     check_contact,
@@ -137,6 +140,7 @@ class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
         Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.TICKETS_PER_REGISTRATION_MAX)] | UnsetType
     ) = UNSET
     whole_type: bool | UnsetType = msgspec.field(default=UNSET, name="whole_category")
+    membership_proof: MembershipProof | UnsetType = UNSET
 
 
 class AddOnBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -243,7 +247,9 @@ class RegistrationOperations:
         invoices: OrderInvoices,
         notes: NoteStore,
         presentations: PresentationStore,
+        memberships: MembershipVerifier,
     ) -> None:
+        self._memberships = memberships
         self._ports = ports
         self._settings = settings
         self._links = links
@@ -370,6 +376,7 @@ class RegistrationOperations:
         Refusal.ADDON_NOT_ALLOWED,
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.ACCESS_CODE_INVALID,
+        *MEMBERSHIP_REFUSALS,
         *UNPAID_REFUSALS,
         "organizers_only",
     )
@@ -390,8 +397,17 @@ class RegistrationOperations:
             body.slot,
             body.together,
             body.whole_type or UNSET,
+            await self._member_proof(access, body),
         )
         return await self.submit_action(request, "move", access, command, body)
+
+    async def _member_proof(self, access: RegistrationAccess, body: MoveBody) -> MemberProof | UnsetType:
+        if access.link is None or body.membership_proof is UNSET:
+            return UNSET
+        kind = ticket_kind_key(body.ticket_type, body.slot or None)
+        return await self._memberships.verify(
+            access.cached_event.event, body.membership_proof, access.registration.person, [kind]
+        )
 
     @change_operation(
         "addons",

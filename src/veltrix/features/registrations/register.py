@@ -25,7 +25,8 @@ from veltrix.domain.money.pricing import ordered_prices_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.orders.referrals import clean_referral
 from veltrix.domain.orders.registration import Arrangement, InvoiceWish, PaymentMethod, Source
-from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
+from veltrix.domain.outcomes import MEMBERSHIP_REFUSALS, UNPAID_REFUSALS, Refusal
+from veltrix.domain.rules.slots.choosing import ticket_kinds
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.features.registrations.consents import record_permissions
@@ -37,7 +38,12 @@ from veltrix.formats.formatting.email_addresses import canonical_email, cleaned_
 from veltrix.formats.formatting.sanitizing import is_clean_json
 from veltrix.foundation.commands.code_lookup import AccessCodeLookup, resolve_code_name
 from veltrix.foundation.commands.event_cache import REGISTER_ROUTE, CachedEvent, EventCache
-from veltrix.foundation.commands.feature_interfaces import InvitationVerifier, OnlineSales, SeriesReader
+from veltrix.foundation.commands.feature_interfaces import (
+    InvitationVerifier,
+    MembershipVerifier,
+    OnlineSales,
+    SeriesReader,
+)
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.intake import DemandEstimator, QueueEntry
 from veltrix.foundation.commands.settings import LiveSettings
@@ -195,6 +201,7 @@ class RegisterHandler:
         series_reader: SeriesReader,
         online_sales: OnlineSales,
         invitations: InvitationVerifier,
+        memberships: MembershipVerifier,
         files: AnswerFileStore,
         build_invoice_request: InvoiceWishBuilder | None,
     ) -> None:
@@ -207,6 +214,7 @@ class RegisterHandler:
         self._series_reader = series_reader
         self._online_sales = online_sales
         self._invitations = invitations
+        self._memberships = memberships
         self._build_invoice_request = build_invoice_request
         self._files = files
 
@@ -248,6 +256,7 @@ class RegisterHandler:
             Refusal.ADDON_NOT_ALLOWED,
             Refusal.PRICE_REFUSED,
             Refusal.PAYMENT_REFUSED,
+            *MEMBERSHIP_REFUSALS,
             "upgrade_in_progress",
             "no_payment_account",
             "no_invoice_details",
@@ -527,7 +536,7 @@ class RegisterHandler:
         register.payment = PaymentMethod.TRANSFER if by_bank_transfer else PaymentMethod.AT_DOOR
 
     async def _add_choices(self, cached_event: CachedEvent, body: RegisterBody, register: Register) -> None:
-        """Copy the invitation, payment method or arrangement, add-ons and chosen prices to the command."""
+        """Copy the invitation, membership, payment, add-ons and chosen prices to the command."""
         if body.invitation is not UNSET:
             register.invitation = await self._invitations.verify(
                 cached_event.event, body.invitation, register.person
@@ -539,6 +548,10 @@ class RegisterHandler:
             register.payment = body.payment
         add_ticket_choices(body, register)
         if register.source is Source.PUBLIC:
+            if body.membership_proof is not UNSET:
+                register.member = await self._memberships.verify(
+                    cached_event.event, body.membership_proof, register.person, ticket_kinds(register)
+                )
             await self._check_payable(cached_event.event, register)
 
     async def _split_off_guests(

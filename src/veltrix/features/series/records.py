@@ -110,6 +110,13 @@ class PassSaleSettings(msgspec.Struct):
     """The keys of the ticket types that require an access code."""
     codes: dict[str, list[dict[str, Any]]] = {}
     """The `access_codes` and `code_batches`, each with the ticket types it unlocks."""
+    memberships: dict[str, str] = {}
+    """The id of the membership list that a ticket type requires, by the type's key."""
+
+    def pass_membership(self, visit_type_key: str) -> dict[str, Any] | None:
+        """Return the `membership` of a pass. A visit needs no proof, so the purchase of the pass does."""
+        list_id = self.memberships.get(visit_type_key)
+        return None if list_id is None else {"list": list_id, "per_member": 1}
 
 
 class Series(msgspec.Struct):

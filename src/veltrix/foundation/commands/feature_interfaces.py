@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sized
+from collections.abc import Iterable, Mapping, Sized
 from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple, Protocol
 
-from veltrix.domain.commands import Invited
+from veltrix.domain.commands import Invited, MemberProof
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import ApiKey
@@ -92,6 +92,18 @@ class InvitationVerifier(Protocol):
 
     async def verify(self, event: Event, link: str, person: str) -> Invited:
         """Verify that the link invites this person, or raise `Problem`."""
+
+
+class MembershipVerifier(Protocol):
+    """Implemented by `memberships.checks.MembershipChecks`."""
+
+    async def verify(self, event: Event, token: str, person: str, kinds: Iterable[str]) -> MemberProof:
+        """Verify that the token proves this person's address, and look the address up. Raises `Problem`."""
+
+    async def memberships(self, event: Event, email: str, kinds: Iterable[str]) -> dict[str, int]:
+        """Count an address's memberships in each list that these tickets (`Ticket.kind`) require."""
+
+    async def has_list(self, organizer: str, list_id: str) -> bool: ...
 
 
 class InvitationNumbers(Protocol):

@@ -19,6 +19,7 @@ from veltrix.domain.events.event import (
     EventSpec,
     Form,
     Holds,
+    MembershipTerms,
     PassTerms,
     PoolSpec,
     Question,
@@ -287,6 +288,7 @@ def _parse_ticket_type(
         pools = (event.pools[0].key,)
     price = body.price or PriceIn()
     title = body.title if body.title is not None else body.key
+    required = body.membership
     return TicketType(
         body.key,
         parse_text(f"{pointer}/title", title, faults),
@@ -317,6 +319,7 @@ def _parse_ticket_type(
         body.needs_approval,
         valid_days=None if body.days is None else tuple(body.days),
         admits=body.admits,
+        membership=None if required is None else MembershipTerms(required.list_id, required.per_member),
     )
 
 

@@ -75,6 +75,14 @@ class PoolIn(msgspec.Struct, forbid_unknown_fields=True):
     capacity: Count
 
 
+class RequiredMembership(msgspec.Struct, forbid_unknown_fields=True):
+    """Only members of this membership list may order the category. Each may have `per_member` such tickets
+    for one event; passes have no limit."""
+
+    list_id: Annotated[str, Meta(min_length=1, max_length=64)] = msgspec.field(name="list")
+    per_member: Annotated[int, Meta(ge=1, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
+
+
 @published_as("CategoryIn")
 class TicketTypeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """A kind of ticket. `pools` is optional if the event has only one pool.
@@ -110,6 +118,7 @@ class TicketTypeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=Tru
     days: Annotated[list[Key], Meta(max_length=limits.EVENT_DAYS_MAX)] | None = None
     # People per ticket: several for a group ticket, and 0 for a donation.
     admits: Annotated[int, Meta(ge=0, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
+    membership: RequiredMembership | None = None
 
 
 class WindowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -380,6 +389,7 @@ class TicketTypeOut(msgspec.Struct, omit_defaults=True):
     needs_approval: bool
     days: list[str] | UnsetType = UNSET
     admits: int = 1
+    membership: RequiredMembership | None = None
 
     @property
     def is_donation(self) -> bool:
@@ -666,6 +676,7 @@ def _with_private_fields(
 
 
 def _ticket_type_out(ticket_type: TicketType) -> TicketTypeOut:
+    terms = ticket_type.membership
     return TicketTypeOut(
         ticket_type.key,
         text_out(ticket_type.title),
@@ -696,6 +707,7 @@ def _ticket_type_out(ticket_type: TicketType) -> TicketTypeOut:
         ticket_type.needs_approval,
         days=UNSET if ticket_type.valid_days is None else list(ticket_type.valid_days),
         admits=ticket_type.admits,
+        membership=None if terms is None else RequiredMembership(terms.list_id, terms.per_member),
     )
 
 

@@ -144,6 +144,7 @@ class Buyer(msgspec.Struct, forbid_unknown_fields=True):
 
 
 BUYER_FIELDS: Final = Buyer.__struct_fields__
+MembershipProof = Annotated[str, Meta(min_length=1, max_length=2_000)]
 
 
 class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -169,6 +170,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     mail: bool | UnsetType = UNSET
     while_closed: bool | UnsetType = UNSET
     referral: str | UnsetType | None = UNSET
+    membership_proof: MembershipProof | UnsetType = UNSET
 
 
 def check_register(body: RegisterBody, private_domains: Collection[str] = ()) -> tuple[str, list[FieldFault]]:

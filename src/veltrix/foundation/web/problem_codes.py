@@ -62,6 +62,8 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.ADDON_NOT_ALLOWED: 422,
     Refusal.PRICE_REFUSED: 422,
     Refusal.PAYMENT_REFUSED: 422,
+    Refusal.MEMBERSHIP_REQUIRED: 403,
+    Refusal.TICKETS_PER_MEMBER: 409,
     Refusal.ALREADY_ENTERED: 409,
     Refusal.ALREADY_REGISTERED: 409,
     Refusal.TICKETS_PER_PERSON: 409,

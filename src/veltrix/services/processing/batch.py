@@ -142,7 +142,8 @@ def needs_of(
             loaded_registrations = event.registrations
             needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
             # Only the first command of a batch can change an event's settings (see `STARTS_BATCH`).
-            if event_id != edited_event_id and not event.event.spec.has_per_person_limit:
+            limits_people = event.event.spec.has_per_person_limit or event.has_member_types
+            if event_id != edited_event_id and not limits_people:
                 events_without_person_limit.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}
     # Each key is an (event id, person hash) pair.

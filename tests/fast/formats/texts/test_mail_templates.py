@@ -19,6 +19,7 @@ from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.domain.values import replace
 from veltrix.features.invitations.sending import EventInvitationMail, InvitationCancelledMail
+from veltrix.features.memberships.proofs import MembershipLinkMail
 from veltrix.features.messaging.combined_mails import CombinedMail
 from veltrix.features.messaging.direct_mail_rendering import render_mail
 from veltrix.features.messaging.mail_accounts import AccountTestMail
@@ -179,6 +180,7 @@ DIRECT_MAIL_EXAMPLES = [
     ),
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),
     CombinedMail("en", "Club", URL),
+    MembershipLinkMail("en", TITLE, URL, "48151623"),
     MyTicketsMail(
         "en",
         "Club",

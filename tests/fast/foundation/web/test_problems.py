@@ -74,6 +74,8 @@ WITHOUT_TRIGGER = {
     "card_too_early",
     "invitation_used",  # tests/fast/features/invitations/test_answers.py
     "unknown_invitation",
+    "membership_required",  # tests/fast/features/memberships/test_buying.py
+    "seats_per_member",
     "unknown_choice",  # test_suppressions.py
     "form_expired",  # tests/fast/pages/console/people/test_people.py
     "single_events_only",  # tests/fast/pages/console/access/test_single_events.py

@@ -47,6 +47,7 @@ from veltrix.foundation.schemas.registration_requests import (
     Buyer,
     Contact,
     FormVersion,
+    MembershipProof,
     RegisterBody,
     TicketIn,
 )
@@ -96,6 +97,7 @@ class BookingBody(msgspec.Struct, forbid_unknown_fields=True):
     invoice: Buyer | UnsetType = UNSET
     same_seats: bool | UnsetType = msgspec.field(default=UNSET, name="same_spots")
     referral: str | UnsetType | None = UNSET
+    membership_proof: MembershipProof | UnsetType = UNSET
 
 
 class DateOut(msgspec.Struct):
@@ -168,6 +170,7 @@ class BookingOperations:
             "unknown_event",
             "only_together",
             "dates_refused",
+            Refusal.MEMBERSHIP_REQUIRED,
             "no_payment_account",
             "no_invoice_details",
             *UNPAID_REFUSALS,
@@ -455,6 +458,7 @@ class BookingOperations:
             occurrence.access_code,
             payment=method,
             invoice=UNSET if index else body.invoice,  # the first registration has the invoice for all
+            membership_proof=body.membership_proof,
         )
         locale = body.contact.locale or preferred_locale(request.headers.get(b"accept-language"), spec.title)
         source = Source.PUBLIC if request.key is None else Source.ORGANIZER

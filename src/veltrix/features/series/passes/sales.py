@@ -329,7 +329,7 @@ def _pass_ticket_type(
     series: Series, settings: PassSaleSettings, params: PassOfferParams, key: str, languages: Sequence[str]
 ) -> dict[str, Any]:
     """Return the sale's ticket type for one offer."""
-    return {
+    ticket_type: dict[str, Any] = {
         "key": key,
         "title": pass_text("gift" if params.visits == 1 else "kind", languages, visits=params.visits),
         "summary": pass_summary(params.months, series.ticket_name(params.visit_ticket_type), languages),
@@ -340,3 +340,6 @@ def _pass_ticket_type(
         "needs_code": params.visit_ticket_type in settings.locked,
         "card": {"visits": params.visits, "months": params.months, "ticket": params.visit_ticket_type},
     }
+    if membership := settings.pass_membership(params.visit_ticket_type):
+        ticket_type["membership"] = membership
+    return ticket_type

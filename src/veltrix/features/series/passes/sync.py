@@ -157,6 +157,11 @@ class PassSaleSync:
             _inherited_fields(occurrence_body, languages), tax_by_ticket_type, last_start, on_sale
         )
         _inherit_codes(settings, occurrence_body)
+        settings.memberships = {
+            ticket_type["key"]: ticket_type["membership"]["list"]
+            for ticket_type in occurrence_body["categories"]
+            if ticket_type.get("membership")
+        }
         # Round-trip through JSON, so that the result is comparable with the stored settings.
         return msgspec.json.decode(msgspec.json.encode(settings), type=PassSaleSettings)
 
@@ -480,7 +485,7 @@ def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
 def _synced_ticket_type(
     pass_type: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
 ) -> dict[str, Any]:
-    """Apply changed settings to a pass's ticket type: whether it needs an access code, and its VAT.
+    """Apply changed settings to a pass's ticket type: its access code, membership list and VAT.
 
     The VAT is left alone if the organizer has set different rates on the pass.
     """
@@ -489,6 +494,9 @@ def _synced_ticket_type(
     is_locked = visit_type_key in new_settings.locked
     if is_locked != was_locked:
         pass_type = pass_type | {"needs_code": is_locked}
+    membership = new_settings.pass_membership(visit_type_key)
+    if membership != old_settings.pass_membership(visit_type_key):
+        pass_type = pass_type | {"membership": membership}
     old_visit_type = old_settings.tickets.get(visit_type_key)
     new_visit_type = new_settings.tickets.get(visit_type_key)
     if (

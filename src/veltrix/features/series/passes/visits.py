@@ -23,7 +23,16 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass, Withdraw
+from veltrix.domain.commands import (
+    Actor,
+    Cancel,
+    Envelope,
+    MemberProof,
+    Register,
+    ReturnVisit,
+    UsePass,
+    Withdraw,
+)
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.local_times import local_time
@@ -615,6 +624,8 @@ class PassVisits:
                     raise
         assert isinstance(envelope.body, Register)
         envelope.body.visit = PassVisit(visit_id, visit_pass.id)
+        if visit_pass.memberships is not UNSET:  # the ticket keeps the proven address too
+            envelope.body.member = MemberProof(envelope.body.person, visit_pass.memberships, carried=True)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
 

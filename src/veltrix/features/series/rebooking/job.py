@@ -13,7 +13,6 @@ may fail without effect. Afterwards it retries forever, because the money is in 
 
 from __future__ import annotations
 
-from functools import partial
 from typing import NoReturn
 
 import msgspec
@@ -27,6 +26,8 @@ from veltrix.domain.commands import (
     Envelope,
     JoinOccurrence,
     LeaveOccurrence,
+    MemberProof,
+    Register,
     ReleaseHold,
 )
 from veltrix.domain.events.event import EventSpec, EventStatus
@@ -81,6 +82,8 @@ class RebookingParams(msgspec.Struct):
     """Identifies the requester's network, if the tickets are unpaid and the target limits unpaid tickets."""
     slot: str | msgspec.UnsetType = UNSET
     """The key of a different entry time slot, for tickets with timed entry."""
+    memberships: dict[str, int] | msgspec.UnsetType = UNSET
+    """The holder's memberships for the target, if the change of date had to check them."""
 
 
 class Departure(msgspec.Struct):
@@ -192,12 +195,17 @@ class RebookingJob:
         target_id = context.params.to
         booking_id = old.booking if awaits_shared_transfer(old) else rebooking_booking_id(context.id)
         await self._replacements.claim(context.organizer, old, RebookingRecord(target_id, job=context.id))
+
+        def amend(command: Register) -> Register:
+            member = _member_proof(command.person, old, context.params)
+            return replace(command, booking=booking_id, order=order_of(old), member=member)
+
         try:
             return await self._replacements.register(
                 context,
                 old,
                 target_id,
-                partial(replace, booking=booking_id, order=order_of(old)),
+                amend,
                 None,
                 context.params.network,
                 context.params.slot,
@@ -340,6 +348,14 @@ def _have_same_types(target: EventSpec, old_tickets: list[Ticket], new_tickets: 
         target.ticket_type(new.ticket_type) in all_steps(target, old.ticket_type)
         for old, new in zip(old_tickets, new_tickets, strict=True)
     )
+
+
+def _member_proof(person: str, old: Registration, params: RebookingParams) -> MemberProof | msgspec.UnsetType:
+    if params.memberships is not UNSET:
+        return MemberProof(person, params.memberships)
+    if old.memberships is not UNSET:
+        return MemberProof(person, old.memberships, carried=True)
+    return UNSET
 
 
 def _holder_versions(registration: Registration) -> list[int]:

@@ -36,6 +36,7 @@ from veltrix.features.series.rebooking.replacement import Replacements, payment_
 from veltrix.features.series.records import Series, SeriesStore
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.commands.feature_interfaces import MembershipVerifier
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.jobs.runner import Job, JobKind, JobRunner, JobStatus
 from veltrix.foundation.records.store import Record
@@ -68,7 +69,7 @@ class UsedVisits(Protocol):
 
 
 class Rebookings:
-    def __init__(
+    def __init__(  # noqa: PLR0913, PLR0917 - a change of date involves all of these
         self,
         ports: Ports,
         event_cache: EventCache,
@@ -80,7 +81,9 @@ class Rebookings:
         refund_files: OpenRefundFiles,
         job: RebookingJob,
         legacy_job: LegacyRebookingJob,
+        memberships: MembershipVerifier,
     ) -> None:
+        self._memberships = memberships
         self._ports = ports
         self._event_cache = event_cache
         self._gateway = submitter.gateway
@@ -146,8 +149,7 @@ class Rebookings:
             return None
         if await self._claims.get(event.organizer, registration.id) is not None:
             return None
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
-        email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
+        email = await self._contact_email(registration)
         allows_duplicate = by_staff and not series.only_together
         offers = list[EventView]()
         candidates = [
@@ -169,6 +171,7 @@ class Rebookings:
                 and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
                 and (allows_duplicate or not await self._is_registered(occurrence.event, email))
+                and (by_staff or await self._is_member_for(view.event, event, registration, email))
             ):
                 offers.append(view)
             if len(offers) == limit:
@@ -253,6 +256,30 @@ class Rebookings:
         sale_opens_ms = min((window.opens_ms or 0 for window in spec.windows), default=0)
         return by_staff or sale_opens_ms <= now_ms
 
+    async def _contact_email(self, registration: Registration) -> str:
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        return "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
+
+    async def _is_member_for(self, target: Event, source: Event, order: Registration, email: str) -> bool:
+        memberships = await self._check_memberships(target, source, order, email)
+        return memberships is UNSET or all(memberships.values())
+
+    async def _check_memberships(
+        self, target: Event, source: Event, order: Registration, email: str
+    ) -> dict[str, int] | UnsetType:
+        """Count the buyer's memberships in the lists that the tickets require at the target.
+
+        Return UNSET if they require none, or if the old date was moved or cancelled.
+        """
+        type_keys = [ticket.ticket_type for ticket in order.tickets()]
+        if not any(target.spec.membership_terms(key) for key in type_keys):
+            return UNSET
+        if source.status is EventStatus.CANCELLED or _has_moved_since(source, bought_ms(order)):
+            return UNSET
+        # Anybody can order an ordinary ticket under a member's address, so that address proves nothing.
+        is_proven = order.memberships is not UNSET or any(map(source.spec.membership_terms, type_keys))
+        return await self._memberships.memberships(target, email if is_proven else "", type_keys)
+
     async def _is_registered(self, event_id: str, email: str) -> bool:
         """Whether this address already has tickets for the event."""
         if not email:
@@ -285,8 +312,11 @@ class Rebookings:
         if offers and any(
             has_room_for(view, registration, now_ms, slot, by_staff=not by_link) for view in offers
         ):
+            memberships: dict[str, int] | UnsetType = UNSET
             if by_link:
                 await self._mail_limit.check_rebooking(event.organizer, registration, target_id)
+                email = await self._contact_email(registration)
+                memberships = await self._check_memberships(offers[0].event, event, registration, email)
             if not await self._refund_files.reserve_open_files(event, registration):
                 raise Problem("refund_in_file")
             network = self._origins.network(request, await self._event_cache.find(target_id))
@@ -296,6 +326,7 @@ class Rebookings:
                 target_id,
                 network if unpaid_tickets(registration) else UNSET,
                 slot or UNSET,
+                memberships,
             )
         # A concurrent request may be the reason why the occurrence is no longer offered.
         job = job or await self._earlier_job(registration, event, target_id)
@@ -348,6 +379,7 @@ class Rebookings:
         target_id: str,
         network: str | UnsetType = UNSET,
         slot: str | UnsetType = UNSET,
+        memberships: dict[str, int] | UnsetType = UNSET,
     ) -> Record[Job]:
         """Start the job, or return it if it exists. A failed job keeps its key, so attempts are numbered."""
         assert event.spec.series is not None, "only occurrences of a series can be rebooked"
@@ -366,10 +398,11 @@ class Rebookings:
                     event.organizer, JobRunner.id_of(api_key, kind, event.id, attempt_key)
                 )
                 if existing_job is None:
-                    params.network, params.slot = network, slot
+                    params.network, params.slot, params.memberships = network, slot, memberships
                 else:
                     params.network = existing_job.value.params.get("network", UNSET)
                     params.slot = existing_job.value.params.get("slot", UNSET)
+                    params.memberships = existing_job.value.params.get("memberships", UNSET)
             job = await self._jobs.start(api_key, kind, params, event=event.id, dedup_key=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # a failed job is an earlier attempt, so the loop tries the next key

@@ -23,6 +23,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.rules_versions import Since
+from veltrix.features.memberships.store import MembershipList
 from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.series.updates import running_update
 from veltrix.formats.formatting.formats import (
@@ -456,6 +457,7 @@ class ConsolePages:
         provider_traits: Mapping[str, ProviderTraits],
         can_save: Callable[[], bool],
         suspensions: Suspensions,
+        membership_lists: Callable[[str], Awaitable[list[MembershipList]]],
     ) -> None:
         """Create the renderer.
 
@@ -465,6 +467,7 @@ class ConsolePages:
         """
         self.can_save = can_save
         self.suspensions = suspensions
+        self.membership_lists = membership_lists
         self.has_rules = has_rules
         self.outdated_translations = outdated_translations
         self.provider_traits = provider_traits

@@ -24,8 +24,9 @@ from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.pages.console.common.forms import slugify
 
 _shared_by_steps: Final = attrgetter(
-    "hidden", "needs_code", "needs_approval", "tax_percent", "summary", "opens_at", "price.currency", "days"
-)
+    "hidden", "needs_code", "needs_approval", "tax_percent", "summary", "opens_at", "price.currency", "days",
+    "membership",
+)  # fmt: skip
 """Gets the attributes that must be equal in all price steps of one ticket type."""
 Code = AccessCodeOut | CodeBatchOut
 

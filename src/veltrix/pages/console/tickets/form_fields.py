@@ -112,6 +112,7 @@ def _ticket_type_fields(
     currency = final_step.price.currency
     has_ended = is_over(final_step.closes_at, now_ms)
     tax_part = final_step.tax_parts[0] if final_step.tax_parts else None
+    membership = final_step.membership
     restriction = ""
     if final_step.hidden:
         restriction = HIDDEN
@@ -134,6 +135,8 @@ def _ticket_type_fields(
         # Who may buy the ticket type; empty for everybody.
         "who": restriction,
         "approval": _checkbox_value(final_step.needs_approval),
+        "members": "" if membership is None else membership.list_id,
+        "per_member": "" if membership is None else str(membership.per_member),
         "tax": percent_text(final_step.tax_percent, language),
         # A part of the price with its own tax rate, such as food.
         "part": default_text(tax_part.title) if tax_part else "",

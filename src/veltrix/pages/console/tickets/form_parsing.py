@@ -56,6 +56,7 @@ _FINAL_STEP_FIELDS: Final = {
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
     "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth", "/admits": "admits",
     "/tax_parts/0/title": "part", "/tax_parts/0/tax_percent": "part_tax",
+    "/membership": "members", "/membership/list": "members", "/membership/per_member": "per_member",
 }  # fmt: skip
 """The form field that shows the errors of each JSON pointer within a `categories` entry."""
 _EARLIER_STEP_FIELDS: Final = {
@@ -320,6 +321,8 @@ class TicketTypesParser:
             step |= {"hidden": row.text("who") == HIDDEN, "needs_code": bool(row.text("who"))}
         if row.changed("approval"):
             step["needs_approval"] = bool(row.text("approval"))
+        if row.changed("members", "per_member"):
+            step["membership"] = _parse_membership(row)
         self._set_admits_and_pools(row, stored_type, step)
         if extra:
             self._set_extra(row, step)
@@ -534,5 +537,15 @@ def is_for_people(step: TicketTypeBody) -> bool:
     return step["addon_to"] is None and step.get("admits") != 0
 
 
+def _parse_membership(row: Row) -> dict[str, Any] | None:
+    if not row.text("members"):
+        return None
+    return {
+        "list": row.text("members"),
+        "per_member": row.integer("per_member") if row.text("per_member") else 1,
+    }
+
+
 def _shared_step_fields(final_step: TicketTypeBody) -> TicketTypeBody:
-    return {name: final_step[name] for name in (*_SHARED_STEP_FIELDS, "days", "admits") if name in final_step}
+    names = (*_SHARED_STEP_FIELDS, "days", "admits", "membership")
+    return {name: final_step[name] for name in names if name in final_step}

@@ -206,7 +206,8 @@ async def _page(
     *,
     added: str = "",
 ) -> HttpResponse:
-    view = TicketsView(visitor, event, await _sales(visitor, event))
+    membership_lists = await visitor.console.membership_lists(visitor.member.organizer)
+    view = TicketsView(visitor, event, await _sales(visitor, event), membership_lists)
     faults = faults or {}
     fields = fields | {"lang": visitor.language}
     hidden_inputs = {"key": visitor.new_key(), "version": event.version}

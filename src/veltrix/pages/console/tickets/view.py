@@ -10,7 +10,7 @@ A ticket type's price can rise in steps. Its `steps` are the earlier prices, suc
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
@@ -18,6 +18,7 @@ from urllib.parse import quote
 from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.seats.hall import parse_hall
+from veltrix.features.memberships.store import MembershipList
 from veltrix.formats.formatting.refund_terms import discount_text
 from veltrix.formats.formatting.venues import takes_online_seat
 from veltrix.foundation.schemas.access_codes import AccessCodeOut
@@ -57,6 +58,7 @@ _OPTIONAL_INPUTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "seats": ("seats",),  # the type's own capacity
         "days": (),  # the days on which the ticket is valid
         "who": ("who",),  # who may buy: everybody, or only people with an access code
+        "members": ("members", "per_member"),  # the required membership list
         "approval": ("approval",),
         "least": ("least",),  # the minimum price, if buyers choose what to pay
         "period": ("opens", "closes"),
@@ -124,7 +126,9 @@ class Editor(NamedTuple):
 class TicketsView:
     """The Tickets page of one event. Templates read the public attributes."""
 
-    def __init__(self, visitor: Visitor, event: EventOut, sales: Sales) -> None:
+    def __init__(
+        self, visitor: Visitor, event: EventOut, sales: Sales, membership_lists: Sequence[MembershipList] = ()
+    ) -> None:
         self._words: Mapping[str, Any] = visitor.text["tickets"]
         self._shows_codes = visitor.api.may(Scope.WRITE)
         self._fmt = visitor.fmt
@@ -135,6 +139,9 @@ class TicketsView:
         self._unavailable_options = {"approval"} if event.series or event.id.startswith(SERIES) else set()
         if len(event.days) <= 1:
             self._unavailable_options.add("days")
+        self.list_names = {each.id: each.name for each in membership_lists}
+        if not membership_lists:
+            self._unavailable_options.add("members")
         self._locked_keys = code_protected_keys(event)
         self.days = {
             day.key: self._fmt.day(event.actual(day.starts_at), event.time_zone, weekday=True, short=True)
@@ -295,6 +302,13 @@ class TicketsView:
         )
 
     def _badges(self, ticket_type: SteppedTicketType) -> Iterator[Badge]:
+        if membership := ticket_type.last.membership:
+            if membership.list_id in self.list_names:
+                yield Badge(
+                    self._words["badge_members"].format(name=self.list_names[membership.list_id]), "plain"
+                )
+            else:
+                yield Badge(self._words["list_deleted"])
         if ticket_type.last.needs_approval:
             yield Badge(self._words["badge_approval"], "plain")
         if is_over(ticket_type.last.closes_at, self._fmt.now_ms):

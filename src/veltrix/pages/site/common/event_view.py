@@ -12,9 +12,10 @@ price. The field is not signed, because tampering with it only affects the visit
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from hashlib import blake2b
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from markupsafe import Markup
@@ -109,6 +110,16 @@ class EventPageView(NamedTuple):
     draw: DrawView | None
     """The draw that allocates the tickets, if any."""
     announcements: list[Announcement]
+    member_allowances: Mapping[str, int] = MappingProxyType({})
+    """How many tickets the visitor may order of each members' type that they have unlocked."""
+
+    def for_visitor(self, member_allowances: Mapping[str, int]) -> EventPageView:
+        """Return the view in which only the unlocked ones of the members' ticket types are on sale."""
+        page = self._replace(member_allowances=member_allowances)
+        return page._replace(on_sale=[ticket for ticket in self.on_sale if not page.is_locked(ticket)])
+
+    def is_locked(self, ticket: TicketTypeView) -> bool:
+        return ticket.is_for_members and ticket.key not in self.member_allowances
 
     @property
     def enters(self) -> bool:

@@ -267,6 +267,8 @@ def register_body_from_form(
     }
     if values.get("invitation"):
         body["invitation"] = values["invitation"]
+    if values.get("member") and any(spec.membership_terms(str(ticket["category"])) for ticket in tickets):
+        body["membership_proof"] = values["member"]
     if REFERRAL_FIELD in values:
         body["referral"] = values[REFERRAL_FIELD]
     if values.get("payment"):

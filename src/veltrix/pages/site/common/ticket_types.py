@@ -111,6 +111,8 @@ class TicketTypeView(NamedTuple):
     needs_approval: bool
     admits: int
     """The number of people per ticket; 0 for a donation."""
+    is_for_members: bool
+    """Whether the type requires a membership list. `offer` is what a member would get."""
 
     @property
     def joins_waitlist(self) -> bool:
@@ -204,6 +206,7 @@ class TicketTypeViewBuilder:
             and is_code_used_for(AppliedCode(self._code, left=None), ticket_type),
             needs_approval=ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
             admits=ticket_type.admits,
+            is_for_members=ticket_type.membership is not None,
         )
 
     def _availability_note(

@@ -94,18 +94,22 @@ def render_checkout(
         errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
     # That online payments are not set up is not worth a warning if the buyer can pay in another way.
     has_other_methods = context.payment_warning == NOT_SET_UP and page_view.ways_to_pay
+    member = context.member
+    if checkout.is_for_members:
+        values["email"] = member.email
     response = pages.page(
         request,
         template,
         **_SINGLE_EVENT_DEFAULTS | variables,
         event=page_view,
         checkout=checkout,
+        member=member,
         wishes=seat_wishes(values, spec, fmt.language),
         # A form that is shown again keeps its idempotency key, unless the key could be guessed.
         key="" if is_shared else (key if is_strong_key(key) else pages.new_idempotency_key()),
         caution="" if page_view.closed or has_other_methods else context.payment_warning,
         invoices=context.invoice_form,
-        is_posted=request.method == "POST",
+        is_posted=request.method == "POST" or member.panel is not None,  # its fields belong in no URL
         applied=checkout.applied,
         values=values,
         referral=_referral(request, values),
@@ -120,7 +124,12 @@ def render_checkout(
         problem=None if problem is None else problem.body(fmt.language, request.trace_id),
     )
     response.status = feedback.status if problem is None else problem.status
-    if not is_shared:  # so that the back button shows the form as it was submitted
+    if member.panel is not None:
+        response.status = max(response.status, member.panel.status)
+    if member.cookie is not None:
+        response.headers.append(member.cookie)
+    # The back button is to show the form as it was submitted, but a member's page is never stored.
+    if not (is_shared or member.email):
         response.private = False
         response.headers.append((b"cache-control", b"private, no-cache"))
     return response
@@ -168,7 +177,7 @@ def offered_page(
             page_view = page_view._replace(closed=texts(language, "pages")[reason_key])
     if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
         page_view = page_view._replace(names=True)  # typed before the organizer stopped asking
-    return page_view
+    return page_view.for_visitor(context.member.allowances) if spec.membership_lists else page_view
 
 
 def changed_terms(pages: Pages, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:

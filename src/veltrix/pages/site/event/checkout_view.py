@@ -243,6 +243,9 @@ class Checkout:
         code's ticket type. A donation is never a default.
         """
         count = requested_ticket_count(self.values, self._max_items)
+        locked_keys = {ticket.key for ticket in self.page.tickets if self.page.is_locked(ticket)}
+        if any(self.values.get(f"s{index}.category") in locked_keys for index in range(count)):
+            return []  # a members' ticket is never replaced with a dearer one
         code_type_keys = () if self._code is None else self._code.ticket_types
         keys_on_sale = sorted(
             (ticket.key for ticket in self.page.on_sale if ticket.admits),
@@ -253,9 +256,8 @@ class Checkout:
         if not self.page.on_sale or (first_requested_key == "" and not is_new_code):
             return []
         candidates = [key for key in keys_on_sale if key in code_type_keys] or keys_on_sale
-        if len(candidates) > 1 and (
-            first_requested_key == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)
-        ):
+        has_choice = len(candidates) > 1 or any(map(self.page.is_locked, self.page.tickets))
+        if has_choice and (first_requested_key == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)):
             return []
         to_switch = 0
         if is_new_code and self.applied is not None and keys_on_sale and keys_on_sale[0] in code_type_keys:
@@ -320,9 +322,9 @@ class Checkout:
 
     @property
     def _is_plain(self) -> bool:
-        """Whether all tickets are free, for one person, and need no add-on, slot or code."""
+        """Whether all tickets are free, for one person, and need no add-on, slot, code or membership."""
         page = self.page
-        if page.closed or page.addons or self._spec.slot_rows:
+        if page.closed or page.addons or self._spec.slot_rows or self._spec.membership_lists:
             return False
         return not (
             self.needs_code
@@ -368,7 +370,11 @@ class Checkout:
             or ticket_type.free > free_seats_for(self.view, ticket_type.key)  # its entry times have fewer
         ):
             note = ""
-        if self.page.closed or ticket_type.offer not in ON_SALE:
+        if ticket_type.key in self.page.member_allowances and not self._spec.sells_passes:
+            max_quantity = min(
+                max_quantity, self.page.member_allowances[ticket_type.key] * ticket_type.admits
+            )
+        if self.page.closed or ticket_type.offer not in ON_SALE or self.page.is_locked(ticket_type):
             max_quantity = 0
         elif self._spec.waitlist is None:
             last_step = self._spec.ticket_type(next(reversed(ticket_type.steps), ticket_type.key))
@@ -592,6 +598,11 @@ class Checkout:
     def applies(self) -> bool:
         """Whether the selected tickets require the organizer's approval."""
         return self._spec.needs_approval_for(self.steps)
+
+    @property
+    def is_for_members(self) -> bool:
+        """Whether a selected ticket requires a membership, so that the order has the proven address."""
+        return any(map(self._spec.membership_terms, self.steps))
 
     @property
     def is_donation(self) -> bool:

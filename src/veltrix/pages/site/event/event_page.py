@@ -92,6 +92,7 @@ from veltrix.pages.site.event.countdown import countdown_of
 from veltrix.pages.site.event.event_list import PublicEventListPages
 from veltrix.pages.site.event.event_views import EventContext, EventViews, Invitee
 from veltrix.pages.site.event.form_orders import FormOrder, FormOrders
+from veltrix.pages.site.event.member_checks import MemberChecks
 from veltrix.pages.site.event.page_metadata import event_head
 from veltrix.pages.site.event.reservations import (
     Reservations,
@@ -106,9 +107,19 @@ from veltrix.ports.system import Clock
 
 _DETAILS: Final = "details"
 _TICKETS: Final = "tickets"
-_SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment", "replaces")
+_MEMBER_FIELDS: Final = ("member", "member_type")
+_SELECTION_FIELDS: Final = (
+    "step",
+    "seats",
+    "s0.category",
+    "code",
+    "new_code",
+    "payment",
+    "replaces",
+    *_MEMBER_FIELDS,
+)
 """The form fields that a URL may preset, besides the quantities."""
-_PERSONAL_FIELDS: Final = frozenset({"code", "new_code", "replaces"})
+_PERSONAL_FIELDS: Final = frozenset({"code", "new_code", "replaces", *_MEMBER_FIELDS})
 """A page whose URL has one of these is never cached."""
 _PREVIEW_NOTICE: Final = "preview"
 """The `notice` of a page that previews a draft."""
@@ -129,7 +140,9 @@ class EventPages:
         views: EventViews,
         reservations: Reservations,
         availability: SeatAvailability,
+        members: MemberChecks,
     ) -> None:
+        self._members = members
         self._clock = clock
         self._links = links
         self._codes = codes
@@ -170,8 +183,9 @@ class EventPages:
         ):
             referral = redirected_referral(request.scope)
             return self._pages.redirect(request, context.series_path, referral_query(referral))
-        if is_shared:
+        if is_shared and not self._members.is_remembered(request, event):
             return await self._shared_page(request, context, values, step)
+        context = await self._with_member(request, context, values)
         apply_quantities(values, event.spec)
         keep_reserved_seats(values, event.spec, context.reservation)
         code = await self._codes.check(request, context.view, values, context.reservation)
@@ -191,6 +205,21 @@ class EventPages:
         if recent:
             context = await self._views.load(request, invitee)
         return context._replace(view=without_reservation(context.view, reservation), reservation=reservation)
+
+    async def _with_member(
+        self, request: HttpRequest, context: EventContext, values: dict[str, str]
+    ) -> EventContext:
+        if not context.view.event.spec.membership_lists:
+            return context
+        email = await self._reservations.member_address(context.reservation)
+        return context._replace(
+            member=await self._members.check(request, [context.view.event], values, email)
+        )
+
+    async def _reload(
+        self, request: HttpRequest, context: EventContext, values: dict[str, str]
+    ) -> EventContext:
+        return (await self._load(request, values, context.invitee))._replace(member=context.member)
 
     @html_page("GET", "/reserved/{event}", "reservationNotice", Audience.EVERYBODY)
     async def reservation_notice(self, request: HttpRequest) -> HttpResponse:
@@ -252,9 +281,10 @@ class EventPages:
         spec = context.view.event.spec
         if context.date_shortage == NO_DATES_LEFT:
             return self._render(request, context, values, NO_CODE, Feedback(409))
+        context = await self._with_member(request, context, values)
         added_indexes = apply_quantities(values, spec)
         code = await self._codes.check(request, context.view, values, context.reservation)
-        if RERENDER_FIELD in values or code.is_new:
+        if RERENDER_FIELD in values or code.is_new or context.member.stays_on_tickets:
             return await self._show_again(request, context, values, code)
         if code.blocks_form:
             return self._render(request, context, values, code, Feedback(STATUS[code.fault]))
@@ -263,7 +293,7 @@ class EventPages:
         await self._orders.wait_for_turn(context.view.event.id)
         # Reload, so that the buyer does not give up a reservation for seats that were sold during the wait.
         if context.reservation is not None:
-            context = await self._load(request, values, invitee)
+            context = await self._reload(request, context, values)
         return await self._place_order(request, context, values, code)
 
     async def _show_again(
@@ -310,7 +340,7 @@ class EventPages:
             return redirect
         if order.earlier_order_ms is not None and notice != _PRICE_NOTICE:
             notice = ""
-        context = await self._load(request, values, context.invitee)
+        context = await self._reload(request, context, values)
         return self._render(request, context, values, code, _with_state_of(order, Feedback(409, notice)))
 
     async def _explain_failure(
@@ -327,7 +357,7 @@ class EventPages:
         has_new_price = False
         if is_decided(problem):
             order.use_next_key()  # a recorded refusal uses up the idempotency key
-            context = await self._load(request, values, context.invitee)  # free seats may have changed
+            context = await self._reload(request, context, values)  # free seats may have changed
             code = await self._codes.check(request, context.view, values, context.reservation)
             tickets = _ticket_types(values)
             latest = quote_form(context.view, values, tickets, code.applied, self._pages.formatter(request))
@@ -397,6 +427,8 @@ class EventPages:
         event = self._pages.translated(request, view.event)
         fmt = self._pages.formatter(request)
         is_preview = feedback.notice == _PREVIEW_NOTICE
+        if context.member.stays_on_tickets:
+            step = _TICKETS
         if (invitee := context.invitee) is not None:
             values = {"name": invitee.name, **values, "email": invitee.email, "invitation": invitee.link}
             feedback = feedback._replace(allows_duplicate=True)  # an invitation is accepted only once

@@ -27,6 +27,7 @@ from veltrix.pages.site.common.pages import (
     is_framed,
 )
 from veltrix.pages.site.event.event_list import PublicEventListPages
+from veltrix.pages.site.event.member_checks import NO_MEMBER, MemberCheck
 from veltrix.ports.presentation import NO_PRESENTATION, Presentation
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
@@ -63,6 +64,7 @@ class EventContext(NamedTuple):
     invitee: Invitee | None = None
     reservation: Registration | None = None
     """The unpaid order from which this browser tab has come back, and which a new order replaces."""
+    member: MemberCheck = NO_MEMBER
 
 
 class _PublicEvent(NamedTuple):

@@ -34,10 +34,11 @@ from veltrix.features.payments.online.lifecycle import OnlinePayments
 from veltrix.features.payments.online.records import Stage
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.booked_occurrences import decrypt_contact
-from veltrix.formats.formatting.email_addresses import same_email
+from veltrix.formats.formatting.email_addresses import canonical_email, same_email
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
+from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.forms import QUANTITY_PREFIX
@@ -116,6 +117,13 @@ class Reservations:
         if not (has_token or await self._was_made_with(order, values.get("key", ""))):
             return None
         return None if await self._names_another_person(values, order) else order
+
+    async def member_address(self, reservation: Registration | None) -> str:
+        """Return the proven address of a member's reservation, or an empty text."""
+        if reservation is None or not reservation.memberships:
+            return ""
+        (decrypted,) = await decrypt_registrations(self._vault, [reservation])
+        return "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
 
     async def is_key_spent(self, cached_event: CachedEvent, key: str, values: Mapping[str, str]) -> bool:
         """Whether the key belongs to an order that has ended unpaid, or is not for the form's person."""

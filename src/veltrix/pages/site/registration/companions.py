@@ -55,7 +55,7 @@ class CompanionSection:
             access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
         )
         offers = []
-        for type_view in page.on_sale:
+        for type_view in page.for_visitor(member_allowances={}).on_sale:
             ticket_type = event.spec.ticket_type(type_view.key)
             fits_party = 0 < type_view.admits <= companions_left  # a donation admits nobody
             if ticket_type and fits_party and type_view.offer in ON_SALE:

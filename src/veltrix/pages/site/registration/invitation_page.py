@@ -140,7 +140,7 @@ def _state(opened: OpenedInvitation) -> str:
 
 def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
     """Return whether one click accepts the invitation, because there is nothing to choose, answer or pay."""
-    has_choice = len(event.on_sale) != 1 or event.addons or event.needs_code
+    has_choice = len(event.on_sale) != 1 or event.addons or event.needs_code or spec.membership_lists
     # `choice` marks a pay-what-you-want price. Donations and group tickets do not admit exactly one person.
     has_costs = any(ticket.price_minor or ticket.choice or ticket.admits != 1 for ticket in event.orderable)
     # `event.opens` is set only while registration has not opened yet.

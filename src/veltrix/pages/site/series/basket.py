@@ -381,8 +381,15 @@ def booking_body(
         )
     first = bodies[0]
     same_seats = "same_spots" in values or UNSET
+    proof = next((body.membership_proof for body in bodies if body.membership_proof), UNSET)
     return BookingBody(
-        first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_seats, first.referral
+        first.contact,
+        dates,
+        first.payment or UNSET,
+        first.invoice or UNSET,
+        same_seats,
+        first.referral,
+        proof,
     )
 
 

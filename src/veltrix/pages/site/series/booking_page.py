@@ -56,6 +56,7 @@ from veltrix.pages.site.common.pages import RERENDER_FIELD, Pages, awaits_online
 from veltrix.pages.site.event.checkout_rendering import SLOTS_NOTICE, Feedback, offered_page, render_checkout
 from veltrix.pages.site.event.code_checks import AccessCodeCheck, CodeChecks
 from veltrix.pages.site.event.event_views import EventContext, EventViews
+from veltrix.pages.site.event.member_checks import MemberChecks
 from veltrix.pages.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.pages.site.event.reservations import next_idempotency_key
 from veltrix.pages.site.event.seat_selection import checkout_map
@@ -95,7 +96,9 @@ class BookingPages:
         booking_actions: BookingActions,
         codes: CodeChecks,
         availability: SeatAvailability,
+        members: MemberChecks,
     ) -> None:
+        self._members = members
         self._codes = codes
         self._availability = availability
         self._ports = ports
@@ -180,7 +183,10 @@ class BookingPages:
 
     async def _validate_form(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
         """Return feedback if the visitor must review the form before booking, otherwise None."""
-        _, basket, code_check = await self._build_basket(request, values)
+        context, basket, code_check = await self._build_basket(request, values)
+        if context.member.is_expired:
+            values[RERENDER_FIELD] = "tickets"
+            return Feedback(409, "member_expired")
         if code_check.fault or basket.obstacle:
             return Feedback(409)
         if basket.price_errors:
@@ -276,6 +282,8 @@ class BookingPages:
         """Build the basket and check the access code, which is valid if any chosen date accepts it."""
         bookable, is_course = await self._bookable_occurrences(request)
         context = await self._views.context(request, bookable[0])
+        member = await self._members.check(request, [view.event for view in bookable], values)
+        context = context._replace(member=member)
         fmt = self._pages.formatter(request)
         offers = []
         first_spec = min((view.event.spec for view in bookable), key=EventSpec.planned_start_ms)
@@ -326,9 +334,8 @@ class BookingPages:
         context, basket, code_check = await self._build_basket(request, values)
         spec = basket.view.event.spec
         seat_map = None
-        proceeds = not (
-            _stays_in_selection(values) or code_check.is_new or code_check.fault or basket.page.closed
-        )
+        stays = _stays_in_selection(values) or context.member.stays_on_tickets
+        proceeds = not (stays or code_check.is_new or code_check.fault or basket.page.closed)
         obstacle = basket.obstacle if proceeds else ""
         shows_details = proceeds and not obstacle
         # The visitor has asked to choose seats on the seating plan.

@@ -166,6 +166,7 @@ def _event_settings(base: Foundation, features: Features) -> list[object]:
         base.stores.series,
         features.invitations.removal,
         features.door_access,
+        base.memberships,
     )
     return [events, EventPartOperations(events, base.stores.locks)]
 
@@ -206,6 +207,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
         ),
         RebookingOperations(base.links, series.rebooking),
         features.bookings.operations,
+        features.mails.membership_proofs,
         BookingPaymentOperations(
             base.ports.queries,
             base.ports.clock,

@@ -271,4 +271,5 @@ def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> Cons
         {name: provider.traits for name, provider in base.stores.payment_accounts.providers.items()},
         lambda: base.submitter.gateway.append_health.can_append,
         base.stores.suspensions,
+        base.stores.memberships.lists,
     )

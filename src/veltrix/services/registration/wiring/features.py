@@ -29,8 +29,10 @@ from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.invoices.issuing import InvoiceService
 from veltrix.features.invoices.operations import InvoiceOperations
 from veltrix.features.invoices.retention import InvoiceKeyRetention
+from veltrix.features.memberships.proofs import MembershipProofs
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.bounces import BounceHandler
+from veltrix.features.messaging.requested_mails import RequestedMails
 from veltrix.features.organizers.images import ImageOperations
 from veltrix.features.organizers.record_copies import RecordCopier
 from veltrix.features.organizers.websites import WebsiteOperations
@@ -123,6 +125,17 @@ class MailParts:
 
     def __init__(self, base: Foundation) -> None:
         self.mailer = mailer = base.mailer
+        self.requested = RequestedMails(base.ports.clock, base.settings, mailer, base.submitter.mail_limit)
+        self.membership_proofs = MembershipProofs(
+            base.ports.clock,
+            base.settings,
+            base.event_cache,
+            base.memberships,
+            base.proof_tokens,
+            mailer,
+            self.requested,
+            base.code_guess_limiter,
+        )
         self.bookings = BookingMails(
             base.ports.queries,
             base.ports.vault,
@@ -172,6 +185,7 @@ class RegistrationParts:
             base.stores.series,
             base.stores.payment_accounts,
             self.invitation_links,
+            base.memberships,
             base.stores.answer_files,
         )
         self.register = register_handler(invoices.build_invoice_request)
@@ -684,6 +698,7 @@ def _registration_operations(base: Foundation) -> RegistrationOperations:
         base.billing.bills,
         base.stores.notes,
         base.stores.presentations,
+        base.memberships,
     )
 
 
@@ -791,6 +806,7 @@ def _rebookings(
         refund_files,
         job,
         legacy_job,
+        base.memberships,
     )
 
 

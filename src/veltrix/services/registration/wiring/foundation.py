@@ -24,7 +24,9 @@ from veltrix.features.journal.balance import BalanceCheck
 from veltrix.features.journal.conversion import FactConverter
 from veltrix.features.journal.journal import Journal
 from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.memberships.checks import MembershipChecks
 from veltrix.features.memberships.store import MembershipStore
+from veltrix.features.memberships.tokens import ProofTokens
 from veltrix.features.messaging.combined_mails import CombinedMails
 from veltrix.features.messaging.deliverability import DeliverabilityChecker
 from veltrix.features.messaging.direct_mails import DirectMailer
@@ -265,6 +267,10 @@ class Foundation:
         self.demand = DemandEstimator()
         self.code_guess_limiter = _code_guesses(ports.clock, settings)
         self.access_codes = AccessCodeLookup(self.code_guess_limiter)
+        self.proof_tokens = ProofTokens(signer, ports.clock)
+        self.memberships = MembershipChecks(
+            ports.clock, self.event_cache, stores.memberships, self.proof_tokens
+        )
         self.mail_states, self.deliverability = self._build_mail_checks()
         self._random_bytes = RandomBytes(ports.entropy)
         self.mailer, self.combined_mails = self._build_mailers()

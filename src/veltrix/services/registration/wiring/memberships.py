@@ -6,14 +6,16 @@ from veltrix.features.memberships.editing import ListEditor
 from veltrix.features.memberships.import_operations import MembershipImportOperations
 from veltrix.features.memberships.list_operations import MembershipListOperations
 from veltrix.features.memberships.membership_operations import MembershipOperations
+from veltrix.features.memberships.usage import ListUsage
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
 
 
 def membership_handlers(base: Foundation, features: Features) -> list[object]:
     editor = ListEditor(base.stores.memberships, base.stores.locks)
+    usage = ListUsage(base.ports.queries, base.stores.series)
     return [
-        MembershipListOperations(editor, base.submitter.gateway, base.ports.clock),
+        MembershipListOperations(editor, usage, base.submitter.gateway, base.ports.clock),
         MembershipOperations(editor, base.ports.clock),
         MembershipImportOperations(
             base.ports, base.settings, base.signer, editor, features.jobs.files, base.isolation

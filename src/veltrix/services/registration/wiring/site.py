@@ -18,6 +18,7 @@ from veltrix.pages.site.event.event_previews import EventPreviewOperations
 from veltrix.pages.site.event.event_views import EventViews
 from veltrix.pages.site.event.form_orders import FormOrders
 from veltrix.pages.site.event.legal_page import LegalPages
+from veltrix.pages.site.event.member_checks import MemberChecks
 from veltrix.pages.site.event.preloading import EventPreloader
 from veltrix.pages.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.pages.site.event.reservations import Reservations
@@ -186,17 +187,22 @@ def _event_pages(
     ports = base.ports
     lists, views = public_events.lists, public_events.views
     codes = CodeChecks(ports.clock, base.event_cache, base.access_codes)
+    members = MemberChecks(
+        base.settings, pages, base.proof_tokens, base.memberships, features.mails.membership_proofs
+    )
     reservations = _reservations(base, features)
     orders = FormOrders(
         ports, base.settings, base.links, base.event_cache, base.submitter.gateway, registrations.register,
         pages, reservations,
     )  # fmt: skip
     events = EventPages(
-        ports.clock, base.links, codes, orders, pages, lists, views, reservations, features.seat_availability
-    )
+        ports.clock, base.links, codes, orders, pages, lists, views, reservations, features.seat_availability,
+        members,
+    )  # fmt: skip
     bookings = BookingPages(
         ports, base.settings, base.signer, base.event_cache, pages, renderer, lists.series,
         features.bookings.operations, views, features.bookings.actions, codes, features.seat_availability,
+        members,
     )  # fmt: skip
     return [
         lists,

@@ -115,9 +115,8 @@ function refused(problem) {
   }
   keepDetails();
   const isFull = ["full", "waitlist_full"].includes(kind);
-  if (/^(form_version_outdated|price_refused|category_not_on_sale|access_code_.*)$/.test(kind)) {
-    return submitAsPage();
-  }
+  const needsNewForm = /^(form_version_outdated|price_refused|category_not_on_sale|access_code_.*)$/;
+  if (needsNewForm.test(kind) || kind === "membership_required") return submitAsPage();
   if (isFull && settings.stepPools.some((pool) => pool in ownSeats())) return submitAsPage();
   if (isFull) {
     turnedAwayAt = problem.decision.offset;

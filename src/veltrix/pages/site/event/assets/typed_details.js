@@ -28,6 +28,7 @@ function restoreDetails() {
   if (payment) values.payment = payment;
   let reprices = false;
   for (const input of typedFields().filter(({ name }) => name in values && name !== "new_code")) {
+    if (input.readOnly) continue;
     // Quantities and add-ons were just chosen in the first step.
     if (!isRevisited && !payment && /^n\.|^s\d+\.[ag]\./.test(input.name)) continue;
     if (input.closest("[data-stored]")) input.value = values[input.name];

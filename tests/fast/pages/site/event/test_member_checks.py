@@ -1,0 +1,169 @@
+"""Tests how a member unlocks a ticket type in the checkout, without JavaScript."""
+
+import re
+from datetime import date
+
+import pytest
+
+from tests.support.clock import wall_clock
+from tests.support.memberships.buying import (
+    ADA,
+    CLUB,
+    club_event,
+    code_in,
+    create_club,
+    link_in,
+    member_mails,
+    member_type,
+    prove,
+    store_of,
+)
+from tests.support.platform import running_platform
+from tests.support.series.date_changes import create_rebookable_series
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import registrations, words
+from veltrix.domain import limits
+
+
+@pytest.fixture
+async def platform():
+    async with running_platform() as running:
+        await create_club(running, ADA)
+        yield running
+
+
+async def submit(platform, page, **fields):
+    """Post the page's form with these further fields."""
+    return await platform.public.post(page.url.path, data=Outline(page.text).hidden | fields)
+
+
+async def request_mail(platform, path, email=ADA, **fields):
+    panel = await submit(platform, await platform.public.get(path), member_for="member")
+    return await submit(platform, panel, member_email=email, member_step="send", **fields)
+
+
+async def mailed_text(platform):
+    return (await member_mails(platform))[-1][1]
+
+
+async def test_the_link_returns_to_the_choice_and_the_order_has_the_proven_address(platform):
+    event = await platform.open_event(**club_event())
+    locked = await platform.public.get(f"/e/{event}")
+    assert "public" in locked.headers["cache-control"]
+    assert 'name="n.member"' not in locked.text
+    await request_mail(platform, f"/e/{event}", **{"n.std": "2"})
+
+    unlocked = await platform.public.get(link_in(await mailed_text(platform)))
+    assert unlocked.headers["cache-control"] == "no-store"
+    assert "set-cookie" not in unlocked.headers
+    query = Outline(unlocked.text).hidden | {"step": "details", "js": "1", "n.std": "2", "n.member": "1"}
+    assert {"n.std=2", "n.member=1"} <= set(unlocked.url.query.decode().split("&"))
+    details = await platform.public.get(f"/e/{event}", params=query)
+    assert details.headers["cache-control"] == "no-store"
+    types = {"s0.category": "std", "s1.category": "std", "s2.category": "member"}
+    refused = await submit(platform, details, name="Bo", email="bo@example.org", **types)
+    assert "Member tickets go to the address of your membership" in words(refused.text)
+    assert (await submit(platform, refused, name="Ada", email=ADA, **types)).status_code == 303
+    (order,) = await registrations(platform, event)
+    assert [ticket["category"] for ticket in order["seats"]] == ["std", "std", "member"]
+
+
+async def test_the_page_is_the_same_for_a_stranger(platform):
+    event = await platform.open_event(**club_event())
+    for_member, for_stranger = [
+        words((await request_mail(platform, f"/e/{event}", email)).text).replace(email, "")
+        for email in (ADA, "bob@example.org")
+    ]
+    assert "Check your mail" in for_member
+    assert for_member == for_stranger
+
+
+async def test_an_embedded_form_takes_the_code_and_sets_no_cookie(platform):
+    event = await platform.open_event(**club_event())
+    sent = await request_mail(platform, f"/embed/{event}", member_remember="1")
+    wrong = await submit(platform, sent, member_code="12345678", step="details")  # Enter presses Continue
+    assert wrong.status_code == 422
+    assert "Enter the eight digits" in wrong.text
+    unlocked = await submit(platform, wrong, member_code=code_in(await mailed_text(platform)))
+    assert 'name="n.member"' in unlocked.text
+    assert "set-cookie" not in unlocked.headers
+
+
+async def test_a_device_remembers_the_address_until_it_is_told_to_forget(platform):
+    first, second = [await platform.open_event(**club_event()) for _ in range(2)]
+    await request_mail(platform, f"/e/{first}", member_remember="1")
+    link = link_in(await mailed_text(platform))
+    cookie = (await platform.public.get(link)).headers["set-cookie"]
+    assert "HttpOnly" in cookie
+    wall_clock.advance(7 * limits.DAY_MS)
+    platform.public.cookies.clear()
+    assert "has expired" in (await platform.public.get(link)).text
+    from_proxy = await platform.public.get(f"/e/{second}")
+
+    platform.public.headers["cookie"] = cookie.partition(";")[0]
+    pages = [
+        await platform.public.get(f"/e/{second}"),
+        await submit(platform, from_proxy, member_for="member"),
+    ]
+    for page in pages:
+        assert 'name="n.member"' in page.text
+        assert page.headers["cache-control"] == "no-store"
+    assert len(await member_mails(platform)) == 1
+    forgotten = await submit(platform, pages[0], member_step="forget")
+    assert "Max-Age=0" in forgotten.headers["set-cookie"]
+    assert ADA not in forgotten.text
+
+
+async def test_a_membership_that_ends_before_the_event_is_explained(platform):
+    await create_club(platform, "bo@example.org", last_day=date(2027, 1, 31))
+    event = await platform.open_event(**club_event())
+    await request_mail(platform, f"/e/{event}", "bo@example.org")
+    page = await platform.public.get(link_in(await mailed_text(platform)))
+    assert "bo@example.org has no membership that is valid for this ticket" in words(page.text)
+    assert 'name="n.member"' not in page.text
+
+
+async def test_a_closed_event_offers_only_the_proof_and_says_if_its_list_is_gone(platform):
+    event = await platform.open_event(**club_event() | {"categories": [member_type()]})
+    page = await platform.public.get(f"/e/{event}")
+    assert "I am a member" in words(page.text)
+    assert "Continue" not in words(page.text)
+    await store_of(platform).delete("acme", CLUB)
+    assert "not available at the moment" in (await submit(platform, page, member_for="member")).text
+
+
+async def test_a_locked_ticket_in_a_link_is_not_replaced_with_a_regular_one(platform):
+    event = await platform.open_event(**club_event())
+    page = await platform.public.get(f"/e/{event}?step=details&n.member=1&js=1")
+    assert "I am a member" in words(page.text)
+
+
+async def test_a_member_who_comes_back_from_the_payment_can_replace_the_order(platform):
+    await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+    event = await platform.open_event(**club_event(member_type(price_minor=1800)), payment={"online": {}})
+    query = {"step": "details", "n.member": "1"}
+    details = await platform.public.get(
+        f"/e/{event}", params=query | {"member": await prove(platform, event)}
+    )
+    ada = {"name": "Ada", "email": ADA}
+    checkout = (await submit(platform, details, **ada)).headers["location"]
+    await platform.public.get(checkout.removesuffix("&form=1"))
+    key = {"idempotency-key": Outline(details.text).hidden["key"]}
+    notice = await platform.public.get(f"/reserved/{event}", headers=key)
+    replaces = re.findall(r"replaces=([\w.-]+)", notice.text)[0]
+
+    again = await platform.public.get(f"/e/{event}", params=query | {"replaces": replaces})
+    assert (await submit(platform, again, **ada)).status_code == 303
+    assert [order["status"] for order in await registrations(platform, event)] == ["cancelled", "held"]
+
+
+async def test_a_member_books_several_dates(platform):
+    series, events = await create_rebookable_series(platform, **club_event())
+    dates = {f"d.{event}": "1" for event in events[:2]}
+    await request_mail(platform, f"/e/acme/{series}/dates", **dates)
+    unlocked = await platform.public.get(link_in(await mailed_text(platform)))
+    assert unlocked.text.count(" checked") == 2
+    details = await submit(platform, unlocked, step="details", **dates, **{"n.member": "1"})
+    booked = await submit(platform, details, name="Ada", email=ADA, **{"s0.category": "member"})
+    assert booked.status_code == 303, words(booked.text)
+    assert [len(await registrations(platform, event)) for event in events[:3]] == [1, 1, 0]
