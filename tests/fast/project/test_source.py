@@ -247,7 +247,7 @@ def test_no_file_names_a_package_registry():
 def max_bytes(path: Path) -> int:
     if path.suffix == ".xz" and path.is_relative_to(RELEASED):
         return RECORDING_MAX_BYTES
-    return CATALOGUE_OR_FONT_MAX_BYTES if path.suffix in (".po", ".ttf") else FILE_MAX_BYTES
+    return CATALOGUE_OR_FONT_MAX_BYTES if path.suffix in (".po", ".pot", ".ttf") else FILE_MAX_BYTES
 
 
 def test_committed_files_are_small():
