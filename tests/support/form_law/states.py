@@ -89,7 +89,8 @@ async def _restored_backup(console: Console) -> str:
 
 
 async def _counted_names(console: Console) -> str:
-    job = (await console.api.post("/v1/name-expiry/counts", json={"months": 24})).json()
+    headers = {"idempotency-key": _TOKEN}  # so that each copy of the sample has the same job
+    job = (await console.api.post("/v1/name-expiry/counts", json={"months": 24}, headers=headers)).json()
     await asyncio.sleep(SETTLE_S)
     return f"/console/name-expiry/counts/{job['id']}"
 

@@ -13,9 +13,9 @@ from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.passes import valid_until_ms, visits_left
 from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.features.messaging.message_schemas import MISSED, Message
-from veltrix.features.series.bookings.unseen_consents import AffectedSeries
 from veltrix.features.series.records import SeriesStore
 from veltrix.features.tasks.kinds import Task, TaskKind
+from veltrix.features.tasks.unseen_consents import AffectedSeries
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports

@@ -38,7 +38,10 @@ from veltrix.services.registration.wiring.arguments import argument_loaders
 from veltrix.services.registration.wiring.facts import all_reactions, fact_follower
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Externals, Foundation
-from veltrix.services.registration.wiring.personal_data import name_expiry, organization_erasure
+from veltrix.services.registration.wiring.personal_data import (
+    erasure_job_kinds,
+    name_expiry,
+)
 from veltrix.services.registration.wiring.site import PublicEvents, page_renderer
 from veltrix.services.registration.work_monitor import WorkMonitor
 
@@ -54,9 +57,7 @@ class RegistrationService:
         self.foundation = base = Foundation(externals, settings)
         self.features = features = Features(base)
         self.jobs = features.jobs.runner
-        self._name_expiry = name_expiry(base, features)
-        self.jobs.register(self._name_expiry.count_kind, self._name_expiry.job_kind)
-        self.jobs.register(*features.job_kinds(), organization_erasure(base, features).job_kind)
+        self.jobs.register(*features.job_kinds(), *erasure_job_kinds(base, features))
         self._probes = ProbeOperations(base.settings, base.submitter, base.state)
         self._middleware = Middleware(
             base.ports, base.stores.suspensions, base.settings, base.state, base.meters
@@ -147,7 +148,7 @@ class RegistrationService:
             "draws": features.draw_worker.run(),
             "answers": features.answer_deletion.run(),
             "consents": features.mails.news_consents.run(),
-            "name-expiry": self._name_expiry.run(),
+            "name-expiry": name_expiry(base, features).run(),
             "answer-files": features.answer_files.cleanup.work.run(),
             "series": features.series.generator.work.run(),
             "invoices": features.invoices.keys.work.run(),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from veltrix.features.answer_files.personal_data import AnswerFileData
 from veltrix.features.invitations.personal_data import InvitationData
 from veltrix.features.invoices.personal_data import InvoiceData
@@ -25,6 +27,7 @@ from veltrix.features.privacy.stores import (
     PersonalDataStore,
     TemporaryFileData,
 )
+from veltrix.foundation.jobs.runner import JobKind
 from veltrix.pages.site.tickets.wallet_data import WalletData
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
@@ -75,6 +78,11 @@ def name_expiry(base: Foundation, features: Features) -> NameExpiryWork:
         base.system_commands,
         features.jobs.runner,
     )
+
+
+def erasure_job_kinds(base: Foundation, features: Features) -> list[JobKind[Any, Any]]:
+    expiry = name_expiry(base, features)
+    return [organization_erasure(base, features).job_kind, expiry.count_kind, expiry.job_kind]
 
 
 def personal_data_stores(base: Foundation, features: Features) -> list[PersonalDataStore]:

@@ -6,8 +6,8 @@ from veltrix.features.invoices.postponement_repair import PostponementRepair
 from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.features.organizers.code_repairs import CodeRepairs
-from veltrix.features.series.bookings.unseen_consents import UnseenConsents
 from veltrix.features.series.date_follower import DateFollower
+from veltrix.features.tasks.unseen_consents import UnseenConsents
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.store import RecordStore
