@@ -23,6 +23,7 @@ class SqliteDocuments(SqlDocuments):
 
     def __init__(self, file: DocumentsFile, directory: Path) -> None:
         super().__init__(file)
+        self._file = file
         self._directory = directory
         self._writing = asyncio.Lock()
 
@@ -52,3 +53,6 @@ class SqliteDocuments(SqlDocuments):
         count = await super().forget(organizer, about)
         delete_parts(self._directory, organizer, about)
         return count
+
+    async def scrub(self) -> None:
+        await self._file.scrub()

@@ -112,6 +112,10 @@ class Documents(Protocol):
         """Delete expired documents, at most `limit` at once; returns how many there were."""
         ...
 
+    async def scrub(self) -> None:
+        """Remove the traces of deleted and replaced content from the files, as far as the database can."""
+        ...
+
     async def close(self) -> None:
         """Close; safe to call twice."""
         ...

@@ -16,7 +16,7 @@ from zoneinfo import ZoneInfo
 
 from tests.support.filling.admission import confirm_by_mail, create_admission_samples
 from tests.support.filling.conference import conference
-from tests.support.filling.organizers import create_organizers
+from tests.support.filling.organizers import create_membership_list, create_organizers
 from tests.support.filling.platform import RemotePlatform
 
 END_S = 125
@@ -77,6 +77,7 @@ async def fill(platform: RemotePlatform) -> None:
     await _wait_for_draw(platform, draw)
     await _wait_for_expiry(platform, others["short"])
     await _mails(platform)
+    await create_membership_list(platform)
     # Mute both webhook endpoints, so that a platform that later loads this data sends no webhooks.
     muting_changes = {"kinds": ["event.cancelled"]}, {"enabled": False}
     for endpoint, change in zip(endpoints, muting_changes, strict=False):

@@ -50,7 +50,6 @@ async def create_organizers(platform: RemotePlatform) -> list[str]:
     draft = {"title": "By a program", "fields": {"title": "By a program"}}
     await platform.api("acme", "PUT", f"/v1/drafts/{secrets.token_hex(16)}", draft)
     await _mail_texts(platform)
-    await _membership_list(platform)
     return await _webhooks(platform)
 
 
@@ -61,7 +60,8 @@ def picture(colour: str) -> bytes:
     return file.getvalue()
 
 
-async def _membership_list(platform: RemotePlatform) -> None:
+async def create_membership_list(platform: RemotePlatform) -> None:
+    """Create a list and upload a file for it. A later erasure would delete that file."""
     body = {"name": "Club members", "domains": ["uni.example.org"]}
     club = await platform.api("acme", "POST", "/v1/membership-lists", body)
     path = f"/v1/membership-lists/{club['id']}/memberships"
@@ -69,6 +69,11 @@ async def _membership_list(platform: RemotePlatform) -> None:
         membership = {"email": "clubbers@example.org", "name": name, "last_day": "2099-12-31"}
         added = await platform.api("acme", "POST", path, membership)
     platform.record_example("acme", membership_list=club["id"], membership=added["id"])
+    rows = b"Name,E-mail\nOlga Clubber,olga@example.org\nNo Address,"
+    path = f"/v1/membership-lists/{club['id']}/uploads"
+    upload = await platform.api("acme", "POST", path, content=rows, content_type="text/csv")
+    page = f"/console/memberships/{club['id']}/import/{upload['id']}"
+    platform.read_later("owner", page, has=["Olga Clubber"])
 
 
 async def _keys(platform: RemotePlatform) -> None:

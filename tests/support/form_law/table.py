@@ -45,6 +45,8 @@ EXAMPLES = {
     ".*: join_url": "https://meet.example.org/law",
     "saveSectionCard: url": "https://example.org/law",
     ".*: sites": "https://law.example.org",
+    ".*MembershipList.*: domains": "law.example.org",
+    "uploadMemberships: file": "Name,E-mail\nLaw Guest,law@example.org",
     ".*: addresses": "Law Guest <law@example.org>",
     ".*: vat_id": "CHE-116.281.710 MWST",
     ".*: postal_code": "8003",

@@ -118,6 +118,9 @@ class MemoryDocuments:
         expired = [key for key, document in self._documents.items() if 0 < document.expires_ms <= now_ms]
         return self._delete(expired[:limit])
 
+    async def scrub(self) -> None:
+        self._check_open()
+
     async def close(self) -> None:
         """Accept no more calls."""
         self._closed = True

@@ -131,6 +131,9 @@ class SqlDocuments:
     async def expire(self, now_ms: int, limit: int) -> int:
         return await self._delete(_EXPIRED, now_ms, limit)
 
+    async def scrub(self) -> None:
+        """Do nothing: PostgreSQL's autovacuum clears old rows. `SqliteDocuments` overrides this."""
+
     async def close(self) -> None:
         await self._tables.close()
 

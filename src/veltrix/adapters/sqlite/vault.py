@@ -21,16 +21,14 @@ from typing import Final
 
 import msgspec
 
-from veltrix.adapters.sqlite.database import Database, DatabaseKind, query_file
+from veltrix.adapters.sqlite.database import DatabaseKind, query_file
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.adapters.sqlite.writer import bulk_inserts
 from veltrix.domain.identifiers import KEY, is_id
-from veltrix.ports.errors import Unavailable
 
 KEY_BYTES: Final = 32
 _NUMBER_BITS: Final = 32
 _DESTROY_BATCH_SIZE: Final = 500
-WAL_TRUNCATE_RETRY_S: Final = 2.0
 
 KIND: Final = DatabaseKind(
     "vault", application_id=0x56_4C_54_04, version=1, schema="vault", secure_delete=True
@@ -65,10 +63,6 @@ class SqliteVault(FileStore):
     """
 
     kind = KIND
-
-    def __init__(self, database: Database) -> None:
-        super().__init__(database)
-        self._truncating: asyncio.Task[None] | None = None
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
         """Create `count` keys, and return them with their ids once they are durable."""
@@ -105,32 +99,6 @@ class SqliteVault(FileStore):
                 connection.execute(_DESTROY, (_json(numbers[start : start + _DESTROY_BATCH_SIZE]),))
                 await asyncio.sleep(0)
         await self.scrub()
-
-    async def scrub(self) -> None:
-        """Empty the write-ahead log, now or once no reader uses it."""
-        if not await self._truncate() and (self._truncating is None or self._truncating.done()):
-            self._truncating = asyncio.create_task(self._truncate_later(), name="vault/truncate")
-
-    async def close(self) -> None:
-        if self._truncating is not None:
-            self._truncating.cancel()
-            await asyncio.wait([self._truncating])
-        await super().close()
-
-    async def _truncate_later(self) -> None:
-        while True:
-            await asyncio.sleep(WAL_TRUNCATE_RETRY_S)
-            if await self._truncate():
-                return
-
-    async def _truncate(self) -> bool:
-        """Try to empty the write-ahead log, and return whether that succeeded."""
-        try:
-            async with self._writer.lock:
-                await self._writer.truncate_wal()
-        except Unavailable:
-            return False
-        return True
 
     async def recover(self, keys: Mapping[str, bytes]) -> int:
         """Put destroyed keys back, and return their number. Existing keys are never replaced."""

@@ -10,6 +10,8 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import date
 
+from msgspec.structs import replace
+
 from veltrix.features.memberships.schemas import (
     ImportedMembership,
     MembershipImportIn,
@@ -91,11 +93,11 @@ class ImportPlan:
     def _imported(self, row: SheetRow, before: Membership | None) -> Membership:
         last_day = row.last_day or self._options.last_day
         if before is None:
-            membership = Membership(self._id_of_row(row.number), row.name, last_day)
+            membership = Membership(self._id_of_row(row.number), row.name, last_day, created_ms=self._now_ms)
         else:
             if last_day is None and not self._has_last_days:  # the file says nothing about it
                 last_day = before.last_day
-            membership = Membership(before.id, row.name or before.name, last_day)
+            membership = replace(before, name=row.name or before.name, last_day=last_day, ended_ms=0)
         if membership == before:
             self.report.unchanged += 1
         else:
@@ -111,7 +113,7 @@ class ImportPlan:
         self.report.missing.add(ImportedMembership(None, address, membership.name, membership.last_day))
         if not self._options.end_missing:
             return membership
-        return Membership(membership.id, membership.name, membership.last_day, ended_ms=self._now_ms)
+        return replace(membership, ended_ms=self._now_ms)
 
     def _skip(self, row: SheetRow, fault: RowFault) -> None:
         if fault in (RowFault.INVALID_DATE, RowFault.AMBIGUOUS_DATE):

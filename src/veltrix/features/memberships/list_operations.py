@@ -137,7 +137,8 @@ def _parse(list_id: str, body: MembershipListIn) -> MembershipList:
     for index, text in enumerate(body.domains):
         address = canonical_email("member@" + text.strip().removeprefix("@"))
         if address is None:
-            faults.append(FieldFault(f"/domains/{index}", "no_mail_domain", {"given": text}))
+            given = text[: limits.EMAIL_MAX_CHARS]
+            faults.append(FieldFault(f"/domains/{index}", "no_mail_domain", {"given": given}))
         else:
             domains.append(address.rpartition("@")[2])
     if faults:

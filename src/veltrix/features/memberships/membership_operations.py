@@ -125,17 +125,17 @@ class MembershipOperations:
         self, request: HttpRequest, organizer: str, membership_list_id: str, body: MembershipIn
     ) -> Created[MembershipOut]:
         address, name = _parse_address(body.email), _parse_name(body.name)
-        membership_id = MEMBERSHIP_PREFIX + request.derive_bytes("membership", 16).hex()
+        new_id = MEMBERSHIP_PREFIX + request.derive_bytes("membership", 16).hex()
         async with self._editor.locked(organizer, membership_list_id):
             stored = await self._households.read(organizer, membership_list_id)
             household = stored.get(address, ())
+            membership = Membership(new_id, name, body.last_day, created_ms=self._clock.now_ms())
             for existing in household:
                 if name_words(existing.name) == name_words(name):
-                    membership_id = existing.id
-            membership = Membership(membership_id, name, body.last_day)
-            changed = {address: (*_without(household, membership_id), membership)}
+                    membership = replace(membership, id=existing.id, created_ms=existing.created_ms)
+            changed = {address: (*_without(household, membership.id), membership)}
             await self._editor.write(organizer, membership_list_id, stored, changed)
-        location = f"{LISTS_PATH}/{membership_list_id}/memberships/{membership_id}"
+        location = f"{LISTS_PATH}/{membership_list_id}/memberships/{membership.id}"
         return created_response(MembershipOut.of(address, membership, self._today()), location)
 
     @Operation(

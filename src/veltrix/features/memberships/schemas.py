@@ -24,7 +24,7 @@ class MembershipListIn(msgspec.Struct, forbid_unknown_fields=True):
     """A list's name, which buyers see. Every address at one of the `domains` counts as a membership."""
 
     name: Annotated[str, Meta(max_length=limits.MEMBERSHIP_LIST_NAME_MAX_CHARS)]
-    domains: Annotated[list[_Email], Meta(max_length=limits.MEMBERSHIP_DOMAINS_MAX)] = []
+    domains: Annotated[list[str], Meta(max_length=limits.MEMBERSHIP_DOMAINS_MAX)] = []
 
 
 class MembershipListOut(msgspec.Struct):

@@ -37,6 +37,7 @@ class Membership(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     last_day: date | None = None
     ended_ms: int = 0
     """When the organizer ended the membership, whatever its last day; 0 if that has not happened."""
+    created_ms: int = 0
 
     def covers(self, day: date) -> bool:
         return not self.ended_ms and (self.last_day is None or day <= self.last_day)

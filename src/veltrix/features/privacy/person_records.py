@@ -53,6 +53,7 @@ class PersonRecords:
 
     def __init__(self, ports: Ports, signer: Signer, stores: Sequence[PersonRecordStore]) -> None:
         self._clock = ports.clock
+        self._documents = ports.documents
         self._signer = signer
         self._stores = stores
         self._erased = erased_addresses(ports.documents, signer, ports.entropy)
@@ -73,3 +74,4 @@ class PersonRecords:
         )
         for store in self._stores:
             await store.erase(organizer, address)
+        await self._documents.scrub()

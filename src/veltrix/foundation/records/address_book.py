@@ -38,8 +38,13 @@ class AddressBooks(Generic[T]):
         self._clock = clock
 
     async def get(self, organizer: str, book: str, address: str) -> T | None:
-        record = await self._records.get(organizer, self._block_id(organizer, book, address))
+        record = await self._records.get(organizer, _block_id(book, self._hashes.of(organizer, address)))
         return None if record is None else record.value.get(address)
+
+    async def get_by_hash(self, organizer: str, book: str, address_hash: str) -> T | None:
+        """Like `get`, for callers that know only the organizer's keyed hash of the address."""
+        found = await self._find(organizer, book, address_hash)
+        return None if found is None else found[1]
 
     async def blocks(self, organizer: str, book: str) -> AsyncIterator[dict[str, T]]:
         """Yield the whole book in parts, in no meaningful order."""
@@ -56,16 +61,26 @@ class AddressBooks(Generic[T]):
         """Apply `change` to each address. Each block is written atomically, but not the whole book."""
         by_block: defaultdict[str, list[str]] = defaultdict(list)
         for address in addresses:
-            by_block[self._block_id(organizer, book, address)].append(address)
-        for block_id, members in by_block.items():
-            await self._update_block(organizer, book, block_id, members, change)
+            by_block[_block_id(book, self._hashes.of(organizer, address))].append(address)
+        for block_id, block_addresses in by_block.items():
+            await self._update_block(organizer, book, block_id, block_addresses, change)
 
-    async def remove(self, organizer: str, book: str, address: str) -> None:
-        await self.update(organizer, book, [address], lambda _address, _value: None)
+    async def remove_by_hash(self, organizer: str, book: str, address_hash: str) -> None:
+        if found := await self._find(organizer, book, address_hash):
+            address, _ = found
+            await self.update(organizer, book, [address], lambda _address, _value: None)
 
     async def delete(self, organizer: str, book: str) -> None:
         async for record in rows_of(self._records.pages(organizer, about=book, size=_BLOCKS_PER_READ)):
             await self._records.remove(organizer, record.id)
+
+    async def _find(self, organizer: str, book: str, address_hash: str) -> tuple[str, T] | None:
+        record = await self._records.get(organizer, _block_id(book, address_hash))
+        block = {} if record is None else record.value
+        for address, value in block.items():
+            if self._hashes.of(organizer, address) == address_hash:
+                return address, value
+        return None
 
     async def _update_block(
         self, organizer: str, book: str, block_id: str, addresses: Sequence[str], change: Change[T]
@@ -83,5 +98,6 @@ class AddressBooks(Generic[T]):
 
         await self._records.update(organizer, block_id, changed_block, self._clock.now_ms(), about=book)
 
-    def _block_id(self, organizer: str, book: str, address: str) -> str:
-        return f"{book}.{self._hashes.of(organizer, address)[:_BLOCK_DIGITS]}"
+
+def _block_id(book: str, address_hash: str) -> str:
+    return f"{book}.{address_hash[:_BLOCK_DIGITS]}"

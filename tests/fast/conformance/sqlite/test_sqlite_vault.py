@@ -9,7 +9,7 @@ from veltrix.adapters.sqlite import SqliteVault
 
 async def test_a_long_reader_does_not_fail_an_erasure(tmp_path, monkeypatch):
     """The key is unusable immediately, and its bytes are removed from disk once the reader finishes."""
-    monkeypatch.setattr("veltrix.adapters.sqlite.vault.WAL_TRUNCATE_RETRY_S", 0.01)
+    monkeypatch.setattr("veltrix.adapters.sqlite.store.WAL_TRUNCATE_RETRY_S", 0.01)
     vault = await SqliteVault.open(tmp_path / "vault.db")
     ((key_id, key),) = await vault.reserve(1)
     with closing(sqlite3.connect(tmp_path / "vault.db", isolation_level=None)) as reader:

@@ -70,7 +70,6 @@ OTHER_PLACES_BY_REASON = {
     "belongs to a ticket or an order link, which a restore leaves as they were": "wallet-pass wallet-phone",
     "is the organizer's access to another service": "bounce_inbox mail_account payment_account",
     "has settings of events, such as access codes, which return like their prices": "ledger.events",
-    "leads to a temporary file": "membership-upload",
     "shows only what is public": "website short-address",
     "grants nothing": """
         account_check announced_problems another_date answer_file answer_file_part answer_file_usage
@@ -94,7 +93,7 @@ OTHER_PLACES_BY_REASON = {
         ledger.published ledger.seats ledger.spots log.identity log.records notices.attempts notices.bounces
         notices.holds notices.jobs notices.listed notices.mail_usage notices.notices notices.positions
         notices.progress notices.recipients notices.targets outreach.orders outreach.revisions
-        outreach.templates vault.master_key
+        outreach.templates vault.master_key membership-upload
     """,
 }
 PLACE_BY_AUDIENCE = {

@@ -16,6 +16,7 @@ import httpx
 
 from tests.support.e2e.courses import assert_course_works, create_course
 from tests.support.e2e.running import ServerProcess, key_of, person, until
+from tests.support.memberships.lists import Club
 from tests.support.moving.prepared import Cluster
 from tests.support.site.camp import CAMP, PDF, child, family
 from veltrix.domain import limits
@@ -101,9 +102,14 @@ async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
     assert code == 0, out + err
 
 
-async def test_move_keeps_course_bookings_and_pass_visits(platform: ServerProcess, cluster: Cluster) -> None:
+async def test_move_keeps_course_bookings_pass_visits_and_memberships(
+    platform: ServerProcess, cluster: Cluster
+) -> None:
     key = await platform.key()
     course = await create_course(platform, key)
+    async with platform.organizer(key) as client:
+        club = await Club.create(client)
+        await club.add("member@example.org", "Mia")
     assert await platform.stop() == 0
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
@@ -111,6 +117,8 @@ async def test_move_keeps_course_bookings_and_pass_visits(platform: ServerProces
     url = await cluster.run("registration")
     async with _client(url, key) as client, _client(url) as http:
         await assert_course_works(course, client, http)
+        person_data = await client.get("/v1/people/export", params={"email": "member@example.org"})
+        assert [record["name"] for record in person_data.json()["records"]] == ["Mia"]
 
 
 async def test_uploaded_files_move(platform: ServerProcess, cluster: Cluster) -> None:

@@ -30,7 +30,7 @@ from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 
 _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
-_PEOPLE_SECTIONS: Final = ("people",)
+_PEOPLE_SECTIONS: Final = ("people", "memberships")
 _FINANCE_SECTIONS: Final = ("finances",)
 _TEAM_SECTIONS: Final = ("team", "keys", "changes")
 _SETTINGS_SECTIONS: Final = (
@@ -290,7 +290,10 @@ class Navigation:
         return [self._section_tab(label, path) for path, label in self._text["organizer_tabs"].items()]
 
     def _people_tabs(self) -> list[Link]:
-        return [self._section_tab(self._text["all_people"]["everybody"], "people")]
+        tabs = [self._section_tab(self._text["all_people"]["everybody"], "people")]
+        if not self._member.events:
+            tabs.append(self._section_tab(self._text["memberships"]["lists"], "memberships"))
+        return tabs
 
     def _team_tabs(self) -> list[Link]:
         tabs = [] if self._member.events else [self._section_tab(self._text["nav"]["members"], "team")]

@@ -42,6 +42,8 @@ from veltrix.pages.console.event.past_attendees import NewsPages
 from veltrix.pages.console.event.plan import PlanPages
 from veltrix.pages.console.event.printing import PrintPages
 from veltrix.pages.console.event.reports import ReportPages
+from veltrix.pages.console.memberships.importing import MembershipImportPages
+from veltrix.pages.console.memberships.lists import MembershipListPages
 from veltrix.pages.console.money.accounting import AccountingPages
 from veltrix.pages.console.money.bank_refunds import BankRefundPages
 from veltrix.pages.console.money.books import MonthlyBookPages
@@ -95,6 +97,8 @@ from veltrix.services.registration.wiring.foundation import Foundation
 _PAGES: Final = (
     # people
     AllPeoplePages,
+    MembershipListPages,
+    MembershipImportPages,
     PeoplePages,
     GuestListPages,
     PersonalDataPages,
