@@ -12,6 +12,8 @@ from tests.support.rescheduling import store_inactive_codes
 from tests.support.restores import simulate_restore_and_pause
 from veltrix.features.payments.online.records import PaymentRecord, Stage
 from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedKind
+from veltrix.features.people.expiry import COUNT_JOB, CountParams
+from veltrix.ports.access import ApiKey, Scope
 
 _PAYMENT = "pay_" + "1" * 32
 _TOKEN = "t" * 43
@@ -89,10 +91,12 @@ async def _restored_backup(console: Console) -> str:
 
 
 async def _counted_names(console: Console) -> str:
-    headers = {"idempotency-key": _TOKEN}  # so that each copy of the sample has the same job
-    job = (await console.api.post("/v1/name-expiry/counts", json={"months": 24}, headers=headers)).json()
+    """A job's id depends on its key, so a fixed key gives each copy of the sample the same job."""
+    jobs = console.installation.service.jobs
+    key = ApiKey("law", "acme", frozenset({Scope.WRITE}), secret_hash="", created_ms=0)
+    job = await jobs.start(key, jobs.kinds[COUNT_JOB], CountParams(24), dedup_key="law")
     await asyncio.sleep(SETTLE_S)
-    return f"/console/name-expiry/counts/{job['id']}"
+    return f"/console/name-expiry/counts/{job.id}"
 
 
 async def _expiring_names(console: Console) -> str:
