@@ -14,12 +14,10 @@ from __future__ import annotations
 
 import hmac
 from http import HTTPStatus
-from typing import Annotated
 
 import msgspec
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, UnsetType
 
-from veltrix.domain import limits
 from veltrix.domain.commands import (
     Cancel,
     ChooseAddOn,
@@ -45,6 +43,15 @@ from veltrix.domain.outcomes import ENTRY_REFUSALS, MEMBERSHIP_REFUSALS, UNPAID_
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.domain.rules_versions import Since
 from veltrix.features.registrations.access import RegistrationAccess
+from veltrix.features.registrations.action_bodies import (
+    AddOnBody,
+    CancelBody,
+    ConfirmBody,
+    ExtendBody,
+    MoveBody,
+    ReleaseBody,
+    TransferBody,
+)
 from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Person
@@ -62,12 +69,6 @@ from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import (
-    Answers,
-    Contact,
-    Key,
-    MembershipProof,
-    Metadata,
-    TicketNumber,
     check_contact,
     check_line,
     check_texts,
@@ -108,66 +109,6 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest, JsonResponse, json_response
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
-
-
-class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Confirm a hold. Organizers can add an `external_ref`, such as a payment number. A registration that
-    `needs_mail_code` is confirmed with the `code` from the link in its mail."""
-
-    external_ref: Annotated[str, Meta(min_length=1, max_length=limits.EXTERNAL_REF_MAX_CHARS)] | None = None
-    mail_code: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
-
-
-class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Cancel the registration, or some seats."""
-
-    ticket_number: TicketNumber | None = msgspec.field(default=None, name="seat")
-    # For organizers: the order is one of many unpaid orders from the same network or mailbox.
-    suspicious: bool | UnsetType = UNSET
-    # For organizers: the order ends only if the buyer does not confirm it by mail.
-    unless_confirmed: bool | UnsetType = UNSET
-    together: Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.ORDER_ITEMS_MAX)] | UnsetType = UNSET
-
-
-class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Move one seat to another category or time slot."""
-
-    ticket_number: TicketNumber = msgspec.field(name="seat")
-    ticket_type: Key = msgspec.field(name="category")
-    slot: Key | UnsetType = UNSET
-    # Further tickets that move to the same slot. If one of them cannot move, none does.
-    together: (
-        Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.TICKETS_PER_REGISTRATION_MAX)] | UnsetType
-    ) = UNSET
-    whole_type: bool | UnsetType = msgspec.field(default=UNSET, name="whole_category")
-    membership_proof: MembershipProof | UnsetType = UNSET
-
-
-class AddOnBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Add an add-on to a ticket. `seat` is the ticket's number."""
-
-    ticket_number: TicketNumber = msgspec.field(name="seat")
-    ticket_type: Key = msgspec.field(name="category")
-    slot: Key | UnsetType = UNSET
-
-
-class TransferBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Transfer the registration, or one seat, to another person."""
-
-    contact: Contact
-    ticket_number: TicketNumber | None = msgspec.field(default=None, name="seat")
-    answers: Answers = {}
-    metadata: Metadata = {}
-
-
-class ExtendBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Extend a hold to this many seconds from now."""
-
-    ttl_s: Annotated[int, Meta(ge=limits.HOLD_TTL_MIN_S, le=limits.HOLD_TTL_MAX_S)]
-
-
-class ReleaseBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Release a hold."""
 
 
 def check_access_code(access: RegistrationAccess, ticket_type: str) -> None:

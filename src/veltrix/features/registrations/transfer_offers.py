@@ -28,7 +28,8 @@ from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.registrations.actions import RegistrationOperations, TransferBody
+from veltrix.features.registrations.action_bodies import TransferBody
+from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import EventCache

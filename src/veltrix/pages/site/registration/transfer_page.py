@@ -24,7 +24,8 @@ from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
 from veltrix.domain.statement import unpaid_minor
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.features.registrations.actions import RegistrationOperations, TransferBody
+from veltrix.features.registrations.action_bodies import TransferBody
+from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.transfer_offers import TransferOfferOperations
 from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts

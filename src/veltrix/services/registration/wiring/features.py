@@ -29,10 +29,6 @@ from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.invoices.issuing import InvoiceService
 from veltrix.features.invoices.operations import InvoiceOperations
 from veltrix.features.invoices.retention import InvoiceKeyRetention
-from veltrix.features.memberships.proofs import MembershipProofs
-from veltrix.features.messaging.bounce_inboxes import BounceInboxes
-from veltrix.features.messaging.bounces import BounceHandler
-from veltrix.features.messaging.requested_mails import RequestedMails
 from veltrix.features.organizers.images import ImageOperations
 from veltrix.features.organizers.record_copies import RecordCopier
 from veltrix.features.organizers.websites import WebsiteOperations
@@ -41,7 +37,6 @@ from veltrix.features.payments.bank.refund_list import BankRefundList
 from veltrix.features.payments.online.books.statements import ProviderStatements
 from veltrix.features.payments.online.failed_refunds import FailedRefunds
 from veltrix.features.payments.online.lifecycle import OnlinePayments
-from veltrix.features.payments.online.payer_mails import PayerRefundMails
 from veltrix.features.payments.online.purchases import Purchases
 from veltrix.features.payments.online.refunds_legacy import LegacyFailures
 from veltrix.features.payments.online.shares import PaymentShareLookup
@@ -68,7 +63,6 @@ from veltrix.features.rescheduling.slot_operations import SlotOperations
 from veltrix.features.series.bookings.booking_actions import BookingActions
 from veltrix.features.series.bookings.coordinator import BookingCoordinator
 from veltrix.features.series.bookings.email_sync import EmailSync
-from veltrix.features.series.bookings.mails import BookingMails
 from veltrix.features.series.bookings.operations import BookingOperations
 from veltrix.features.series.bookings.related import RelatedRegistrations
 from veltrix.features.series.date_follower import DateFollower
@@ -81,11 +75,9 @@ from veltrix.features.series.rebooking.offers import Rebookings
 from veltrix.features.series.rebooking.rebooking_legacy import FindBuyer, LegacyRebookingJob
 from veltrix.features.series.rebooking.replacement import Replacements
 from veltrix.features.series.records import SeriesStore
-from veltrix.features.series.update_mails import SeriesUpdateMails
 from veltrix.features.series.update_recipients import UpdateRecipients
 from veltrix.features.series.updates import SeriesUpdates
 from veltrix.features.tasks.change_tasks import ChangeTaskFinder
-from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.foundation.commands.decisions import DecisionOperations
 from veltrix.foundation.jobs.api_requests import JobApiClient
 from veltrix.foundation.jobs.files import TemporaryFiles
@@ -97,7 +89,8 @@ from veltrix.services.registration.wiring.answer_files import AnswerFiles
 from veltrix.services.registration.wiring.console import Console
 from veltrix.services.registration.wiring.foundation import Foundation
 from veltrix.services.registration.wiring.invitations import InvitationParts
-from veltrix.services.registration.wiring.messages import message_sender, news_consents
+from veltrix.services.registration.wiring.mails import MailParts
+from veltrix.services.registration.wiring.messages import message_sender
 from veltrix.services.registration.wiring.passes import PassParts
 from veltrix.services.registration.wiring.repairs import RepairParts
 from veltrix.services.registration.wiring.tasks import TaskParts
@@ -118,55 +111,6 @@ class JobParts:
         )
         self.files = TemporaryFiles(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer)
         self.requests = JobApiClient(base.submitter.random_bytes, self.runner, base.router)
-
-
-class MailParts:
-    """The services that send mails directly, and those that handle bounces and unsubscriptions."""
-
-    def __init__(self, base: Foundation) -> None:
-        self.mailer = mailer = base.mailer
-        self.requested = RequestedMails(base.ports.clock, base.settings, mailer, base.submitter.mail_limit)
-        self.membership_proofs = MembershipProofs(
-            base.ports.clock,
-            base.settings,
-            base.event_cache,
-            base.memberships,
-            base.proof_tokens,
-            mailer,
-            self.requested,
-            base.code_guess_limiter,
-        )
-        self.bookings = BookingMails(
-            base.ports.queries,
-            base.ports.vault,
-            base.ports.clock,
-            base.links,
-            base.event_cache,
-            base.deliverability,
-            mailer,
-            base.stores.withheld_mails,
-            base.stores.presentations,
-        )
-        self.bounces = BounceHandler(
-            base.notification.notification_settings,
-            base.notification.deliveries,
-            base.ports.queries,
-            base.ports.vault,
-            base.signer,
-            AddressHashes.from_secret(base.signer.secret),
-            base.ports.clock,
-        )
-        self.inboxes = BounceInboxes(
-            base.ports,
-            base.signer,
-            base.stores.retries,
-            base.stores.mail_accounts,
-            base.notification.mail_servers,
-            self.bounces,
-        )
-        self.news_consents = news_consents(base)
-        self.series = SeriesUpdateMails(base.ports.clock, base.deliverability, mailer)
-        self.payers = PayerRefundMails(base.ports.queries, base.ports.vault, base.deliverability, mailer)
 
 
 class RegistrationParts:
