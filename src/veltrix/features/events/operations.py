@@ -440,11 +440,7 @@ class EventOperations:
             faults += faults_in_body(check_entered_draw(event, spec, self._clock.now_ms()), merged_body)
         faults = faults or faults_in_body(check_booked_slots(event.spec, spec, view.slots_taken), merged_body)
         if not faults and spec.hall != event.spec.hall:
-            taken_seats = await self._queries.taken_seats(event.id)
-            taken_by_pool = {pool.key: pool.taken for pool in view.pools}
-            faults = faults_in_body(
-                check_taken_seats(event.spec, spec, taken_seats, taken_by_pool), merged_body
-            )
+            faults = await self._taken_seat_faults(view, spec, merged_body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         faults += await self._unknown_list_faults(event.organizer, spec, known=event.spec.membership_lists)
         if not faults and request.organizer_key.is_member:
@@ -461,6 +457,11 @@ class EventOperations:
             keep_sold_vat=merged_body.keep_sold_vat or UNSET,
             unordered_before_seq=before_seq,
         )
+
+    async def _taken_seat_faults(self, view: EventView, spec: EventSpec, body: EventIn) -> list[FieldFault]:
+        taken_seats = await self._queries.taken_seats(view.event.id)
+        taken_by_pool = {pool.key: pool.taken for pool in view.pools}
+        return faults_in_body(check_taken_seats(view.event.spec, spec, taken_seats, taken_by_pool), body)
 
     async def _unknown_list_faults(
         self, organizer: str, spec: EventSpec, known: set[str]

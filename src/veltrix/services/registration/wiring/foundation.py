@@ -267,10 +267,7 @@ class Foundation:
         self.demand = DemandEstimator()
         self.code_guess_limiter = _code_guesses(ports.clock, settings)
         self.access_codes = AccessCodeLookup(self.code_guess_limiter)
-        self.proof_tokens = ProofTokens(signer, ports.clock)
-        self.memberships = MembershipChecks(
-            ports.clock, self.event_cache, stores.memberships, self.proof_tokens
-        )
+        self.proof_tokens, self.memberships = self._build_membership_checks()
         self.mail_states, self.deliverability = self._build_mail_checks()
         self._random_bytes = RandomBytes(ports.entropy)
         self.mailer, self.combined_mails = self._build_mailers()
@@ -295,6 +292,10 @@ class Foundation:
         texts = TextSearch(self.ports, self.orders, self.stores.notes)
         bounces = BouncedMail(self.notification, queries)
         return People(index or PeopleIndex(queries, vault), self.orders, bounces, texts, self.ports)
+
+    def _build_membership_checks(self) -> tuple[ProofTokens, MembershipChecks]:
+        tokens = ProofTokens(self.signer, self.ports.clock)
+        return tokens, MembershipChecks(self.ports.clock, self.event_cache, self.stores.memberships, tokens)
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
         states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)
