@@ -24,6 +24,7 @@ _SWEEP_BATCH: Final = 1_000
 _EVICTION_FRACTION: Final = 0.05  # this share of the limit is closed at once, because searching is slow
 # How long to skip the search for idle connections after it has found none.
 _EVICTION_PAUSE_S: Final = 0.1
+_EVICTION_PAUSES_MAX: Final = 1_000  # with more networks, their pauses are forgotten to limit memory
 _REFUSED_IDLE_S: Final = 5.0
 _FILES_RESERVED: Final = 200  # databases, mails and webhooks need files, too
 _FILES_RESERVED_SHARE: Final = 0.1  # a further share of file descriptors that connections may not use
@@ -208,7 +209,7 @@ class Connections:
                 self._stalled_s(connection, now_s)  # updates `last_progress_s` for the sort below
                 idle.append(connection)
         if not idle:
-            if len(self._eviction_paused_until_s) > _SWEEP_BATCH:
+            if len(self._eviction_paused_until_s) > _EVICTION_PAUSES_MAX:
                 self._eviction_paused_until_s.clear()
             self._eviction_paused_until_s[only_network] = now_s + _EVICTION_PAUSE_S
             return False
@@ -242,7 +243,10 @@ class Connections:
         return connection.client is not None and is_in_networks(connection.client[0], self._trusted)
 
     def _stalled_s(self, connection: Connection, now_s: float) -> float:
-        """Return the time since the last progress: a new request, bytes sent, or a running handler."""
+        """Record the connection's progress, and return the time since the last progress.
+
+        Progress is a new request, bytes sent, or a running handler.
+        """
         unsent = connection.transport.get_write_buffer_size()
         stuck = unsent and unsent == connection.unsent_bytes
         if (

@@ -93,6 +93,7 @@ class Exchange:
         self._is_expect_checked = False  # whether the request was checked for `Expect: 100-continue`
         self._wakeup: asyncio.Future[None] | None = None
         self._start: Message | None = None
+        """The `http.response.start` message. None before it arrives, and after the last part of the body."""
         # Set for a cacheable response: the callback that returns the trace id for each cache hit.
         self._repeat: Repeat | None = None
         self._chunked = self._bodiless = False
@@ -290,6 +291,7 @@ class HttpProtocol(asyncio.Protocol):
         self._parser.set_dangerous_leniencies(lenient_data_after_close=True)  # such data is ignored
         self._url = b""
         self._headers: list[tuple[bytes, bytes]] | None = None
+        """The headers so far while a request's head is arriving, and None at all other times."""
         self._head_bytes = 0
         self._last_exchange: Exchange | None = None
         self._pipelined: list[Exchange] = []  # a deque would cost 0.7 KB per connection

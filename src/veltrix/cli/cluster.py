@@ -253,7 +253,7 @@ def restart(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Jso
         with _step_reporter() as report_step:
             local_cluster.restart(nodes, report_step)
 
-    _apply_to_nodes(names, directory, as_json, "restarted", restart_nodes)
+    _apply_to_nodes(names, directory, as_json, "restarted", restart_nodes, include_stopped=True)
 
 
 @app.command("cut")
@@ -366,8 +366,10 @@ def _apply_to_nodes(
     as_json: bool,
     past_tense: str,
     action: Callable[[LocalCluster, Sequence[Node]], None],
+    *,
+    include_stopped: bool = False,
 ) -> None:
-    """Apply `action` to the named processes and print the result. Only a restart includes stopped ones."""
+    """Apply `action` to the named processes and print the result."""
     from veltrix.lab.cluster.local import ClusterError
 
     with _open_cluster(directory) as local_cluster:
@@ -380,7 +382,7 @@ def _apply_to_nodes(
                 raise typer.BadParameter(
                     f"there is no process {name}; there are {known}", param_hint="NAME"
                 ) from None
-        if past_tense != "restarted":
+        if not include_stopped:
             nodes = [node for node in nodes if local_cluster.processes(node)]
             if not nodes:
                 raise ClusterError(

@@ -76,9 +76,10 @@ def create(
 
         body = request_body(EndpointIn, fields)
         request_id = SystemEntropy().token(16).hex()
-        return await _secret_json(
-            _service(ports), await _service(ports).create(organizer, request_id, "", body)
-        )
+        service = _service(ports)
+        # The fingerprint of the body only recognizes a repeated request, and this request id is new.
+        created = await service.create(organizer, request_id, fingerprint="", body=body)
+        return await _secret_json(service, created)
 
     _print_secret(with_notification_ports(config, create_endpoint), as_json)
 

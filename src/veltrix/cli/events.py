@@ -44,6 +44,7 @@ def list_(
     for column in ("Organizer", "Event", "Title", "Starts", "Status", "Places"):
         table.add_column(column, overflow="fold")
     for row in rows:
+        # If every ticket needs a private time slot, count those slots instead of people.
         places = row["places"]["private_slots"] or row["places"]
         taken = f"{places['taken']:,} of {places['capacity']:,}"
         starts = row["starts_at"][:16].replace("T", " ")  # YYYY-MM-DD HH:MM

@@ -127,7 +127,7 @@ def print_lost_access(report: RestoreReport) -> None:
     if (period := report.lost_period) is None:
         return
     times = f"from {period.since} to {period.until}"
-    if period.repeat:
+    if period.repeat:  # the kinds of change that organizers must make again by hand
         print_text(
             f"If the data is from a backup, organizers must repeat their {' and '.join(period.repeat)} "
             f"{times}.\nThese may have returned: {', '.join(report.may_have_returned)}."

@@ -274,7 +274,8 @@ def _past_time(option: str, text: str) -> datetime:
 def _mark_trial(config: Config, *, is_wanted: bool, has_source: bool) -> None:
     """Set or clear the marker of a trial copy, a restored copy that contacts no external service.
 
-    The marker can change only while the directory has no data.
+    The marker can change only while the directory has no data. The file "restoring" marks an unfinished
+    restore, which stays a trial even if it is resumed without `--trial`.
     """
     from veltrix.adapters.sqlite.durable_files import write_durably
     from veltrix.cli.common.failures import Failure
@@ -327,6 +328,7 @@ def _repair(
             report = run_on_fast_loop(
                 restoring.adopt_log(config, progress.step, pause_sales=pause_sales, access=options)
             )
+            # Replacing the log is enough, unless the restore of a backup is still under way too.
             if not restoring.is_restore_unfinished(config):
                 return report
         return run_on_fast_loop(

@@ -120,7 +120,8 @@ def check_account(
 
 
 def _awaits_test_webhook(report: dict[str, Any]) -> bool:
-    if report["test"]:
+    """Whether the check of a live account waits for the webhook that proves its signing secret."""
+    if report["test"]:  # the account has a test key
         return False
     return any(step["name"] == "test_webhook" and step["reason"] == "wait" for step in report["steps"])
 

@@ -72,7 +72,8 @@ async def _find_timeline(config: Config, identifier: str) -> RegistrationTimelin
         link = signer.read_link(identifier)
         if link is not None:
             return await registration_timeline(sources, link.registration)
-        receipt = signer.read_receipt(identifier.partition(".")[0])
+        receipt_token, _, _request_fingerprint = identifier.partition(".")
+        receipt = signer.read_receipt(receipt_token)
         if receipt is not None:
             return await _timeline_from_receipt(sources, receipt.command, receipt.partition, receipt.offset)
     raise Failure(

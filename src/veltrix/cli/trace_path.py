@@ -230,8 +230,7 @@ async def command_timeline(
     sources: Sources, command: str, partition: int, offset: int
 ) -> RegistrationTimeline:
     """Build the timeline of the command's registration, or of the command alone if it has no registration."""
-    decided = await sources.queries.decision(command)
-    decision = None if decided is None else decided[0]
+    decision = await _find_decision(sources.queries, command)
     if decision is not None and decision.subject.startswith(REGISTRATION):
         timeline = await registration_timeline(sources, decision.subject)
         if timeline is not None:
@@ -255,8 +254,7 @@ async def _trace_command(
             envelope = decode_command(record.value)
         except WireError:
             envelope = None
-    decided = await sources.queries.decision(envelope.id) if envelope is not None else None
-    decision = decided[0] if decided is not None else None
+    decision = await _find_decision(sources.queries, envelope.id) if envelope is not None else None
     # `head` is the partition's stored position; `relayed_seq` is the number of its last published fact.
     last_published_seq = head.relayed_seq if head is not None else 0
     trace = CommandTrace(
@@ -282,6 +280,14 @@ async def _trace_command(
         state = (delivery.status.value, delivery.detail, delivery.planned_ms)
         trace.notices.append(NoticeTrace(notice.id, notice.kind, notice.channel, *state, attempts))
     return trace
+
+
+async def _find_decision(queries: Queries, command: str) -> Decision | None:
+    decision_with_fact = await queries.decision(command)
+    if decision_with_fact is None:
+        return None
+    decision, _fact = decision_with_fact
+    return decision
 
 
 async def _read_record(log: Log, partition: int, offset: int) -> LogRecord | None:

@@ -136,6 +136,7 @@ _GROUP_SPLITTERS: Final = tuple(struct.Struct("5s" * groups).unpack for groups i
 """At index n, a function that splits bytes into n groups of five."""
 _BASE32_LETTERS: Final = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 _ENCODE_TABLE: Final = bytes.maketrans(bytes(range(32)), _BASE32_LETTERS)
+# For a character outside the alphabet, `find` returns -1, which selects the final "?".
 _DECODE_TABLE: Final = bytes(
     b"0123456789ABCDEFGHIJKLMNOPQRSTUV?"[_BASE32_LETTERS.find(bytes([code]).upper())] for code in range(256)
 )
@@ -223,6 +224,7 @@ class Signer:
 
     def read_ticket_link(self, text: str) -> TicketLink | None:
         """Parse a ticket link; None if it is malformed."""
+        # The registration id is followed by the ticket number (4 bytes).
         raw = _decode(text, TICKET_LINK_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
         if raw is None:
             return None
@@ -272,6 +274,7 @@ class Signer:
 
     def read_offer(self, text: str) -> Offer | None:
         """The content of an offer, or None if the text does not have the format of one."""
+        # The registration id is followed by the ticket number (4 bytes) and the expiry (4 bytes).
         raw = _decode(text, OFFER_PREFIX, _ID_BYTES + 8 + _TAG_BYTES)
         if raw is None:
             return None

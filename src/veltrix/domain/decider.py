@@ -135,7 +135,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     rules_version = state.rules_version
     rules = RULES.get(rules_version)
     step = None if rules is None else rules.steps.get(type(envelope.body))
-    if step is None and rules is not None:
+    if step is None and rules is not None:  # the rules version is known, but predates this kind of command
         # Refuse the command as the release with these rules did, so that a replay gives the same result.
         return refuse_record(state, offset, Refusal.UNKNOWN_VERSION, f"kind {envelope.kind!r} is unknown")
     if rules_version < NEWEST_RULES:
@@ -250,7 +250,8 @@ def _decide_preceding(
 ) -> list[Fact]:
     """Run the implicit commands that must precede this command, such as pending day refunds.
 
-    Their facts remain even if the command itself is refused.
+    Only an event with days or a rescheduling can have such commands. Their facts remain even if the command
+    itself is refused.
     """
     facts: list[Fact] = []
     if not rules.preceding_commands:
@@ -403,7 +404,7 @@ def _promote(
         for fact in facts:
             _apply(rules, state, event, fact, now_ms)
             promoted.append(fact)
-            if fact.together:
+            if fact.together:  # the fact changed several items, and each further item gets a fact too
                 for further in further_facts(event, fact, fact.together[1:], now_ms):
                     _apply(rules, state, event, further, now_ms)
                     promoted.append(further)

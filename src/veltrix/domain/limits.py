@@ -373,7 +373,7 @@ PRINTED_ANSWERS_MAX: Final = 5
 """The columns with answers that fit on a printed list."""
 PRINTED_MAX: Final = 100_000  # badges, or people on a list
 TICKET_FILES_AT_ONCE: Final = 20  # concurrent downloads of ticket PDFs
-LABELS_SKIPPED_MAX: Final = 100
+LABELS_SKIPPED_MAX: Final = 100  # labels left blank at the start of a sheet
 CERTIFICATE_MAX_CHARS: Final = 2_000
 
 # -- public pages --------------------------------------------------------------------------------
@@ -415,7 +415,7 @@ PRESENTATION_MAX_BYTES: Final = 256 * 1024  # of a request, with all translation
 SHORT_ADDRESS_MAX_CHARS: Final = 40
 ALIASES_MAX: Final = 10  # of an organizer, including the earlier ones
 SHORT_ADDRESSES_PER_EVENT_MAX: Final = 20
-SITES_MAX: Final = 20
+SITES_MAX: Final = 20  # websites of an organizer
 SITE_MAX_CHARS: Final = 200
 UNLISTED_MAX: Final = 1_000
 
@@ -540,8 +540,8 @@ NOTICE_BATCH_MAX: Final = 500
 NOTICE_CLAIM_MAX: Final = 64
 NOTICE_LEASE_S: Final = 60.0
 SEND_TIMEOUT_S: Final = 30.0
-FAN_OUT_JOBS: Final = 16
-NOTICE_CHUNK: Final = 4
+FAN_OUT_JOBS: Final = 16  # jobs that notify a whole event, read at once
+NOTICE_CHUNK: Final = 4  # claimed notices that the dispatcher handles together
 NOTICE_IN_FLIGHT_MAX: Final = 2 * NOTICE_CLAIM_MAX
 NOTICE_CLOCK_ANSWER_S: Final = 2.0  # a slower answer makes the store's clock too inexact
 FACTS_POLL_S: Final = 5.0
@@ -551,7 +551,7 @@ RUSH_OPEN_REQUESTS: Final = 8
 RUSH_DELAY_S: Final = 30.0
 RUSH_YIELD_MAX_S: Final = 10.0
 NOTICE_RECENT_MAX: Final = 16_384  # about 2 KB each
-NOTICE_HINTS_MAX: Final = 40 * NOTICE_BATCH_MAX
+NOTICE_HINTS_MAX: Final = 40 * NOTICE_BATCH_MAX  # published facts that the planner buffers
 ATTEMPTS_KEPT_MAX: Final = 50
 BREAKER_FAILURES: Final = 5
 BREAKER_PAUSE_S: Final = 10.0
@@ -627,7 +627,7 @@ LARGE_EVENT_TICKETS: Final = 2_000  # a partition's new owner loads such an even
 LARGE_EVENTS_PRELOADED: Final = 20  # per partition
 DUE_PER_TICK: Final = 500
 TICK_INTERVAL_S: Final = 0.5
-RELAY_PAGE: Final = 1_000
+RELAY_PAGE: Final = 1_000  # facts or erasures that the relay reads at once
 RELAY_BUFFER_MAX: Final = 10_000
 FEED_QUEUE_MAX_BATCHES: Final = 256
 BACKOFF_MIN_S: Final = 0.05
@@ -638,8 +638,8 @@ KEEP_GRANT_S: Final = 25.0  # longer than a failover of the ledger: Patroni take
 DRAIN_MAX_S: Final = 30.0
 
 # -- encryption keys -----------------------------------------------------------------------------
-KEY_BLOCK: Final = 10_000
-KEYS_RESERVED_LOW: Final = 20_000
+KEY_BLOCK: Final = 10_000  # keys that are reserved at a time
+KEYS_RESERVED_LOW: Final = 20_000  # more keys are reserved when only this many are left
 REFUSED_KEYS_DAYS: Final = 30
 
 # -- restores and the replica --------------------------------------------------------------------

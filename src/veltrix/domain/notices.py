@@ -175,7 +175,7 @@ _SILENT_REASONS: Final = frozenset(
     }
 )
 _SILENT_IN_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})
-"""Facts that cause no notice when they concern one date of a booking of several dates."""
+"""Facts that cause no notice when they concern one date of a booking, which has one mail for all dates."""
 _NOTICE_BY_REASON: Final = {kind.spec.reason: kind for kind in NoticeKind if kind.spec.reason}
 _OWED_POTS: Final = (Pot.OWED, Pot.SENDING)
 _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRATION_RELEASED})
@@ -309,7 +309,7 @@ def _kind_of_change(entries: Sequence[Entry], reason: str | None) -> NoticeKind 
         (NoticeKind.PAYMENT_RECORDED, EntryKind.PAYMENT in entry_kinds),
         (NoticeKind.PAYMENT_TAKEN_BACK, EntryKind.REVERSAL in entry_kinds),
         (NoticeKind.REFUND_UNDECIDED, change_by_pot[Pot.UNDECIDED] > 0),
-        (None, owed_minor > 0),
+        (None, owed_minor > 0),  # an online refund is under way, and will have its own notice
         (
             NoticeKind.MONEY_KEPT,
             change_by_pot[Pot.FEE] > 0 or (reason == MONEY_KEPT and change_by_pot[Pot.PRICE] > 0),
@@ -362,7 +362,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         return []  # the invoice belongs to a previous holder
     if fact.reason in _NOTICE_BY_REASON:
         return [_contact(_NOTICE_BY_REASON[fact.reason], registration)]
-    if fact.reason == DATE_CHANGED:
+    if fact.reason == DATE_CHANGED:  # the contact gets one separate mail about all dates
         return _deduplicate(_attendees(fact, registration))
     if fact.reason in _RESEND_REASONS:
         return _resend_addressees(fact, registration)

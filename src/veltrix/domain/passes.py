@@ -213,6 +213,8 @@ def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tup
 def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, command: Withdraw) -> None:
     """Update the withdrawn registration `after` in place, charging only for visits that took place."""
     state = pass_state(after)
+    # An occurrence may have moved since a visit was booked, so the command corrects the booked start times:
+    # `upcoming` visits have not taken place, and `admitted` visits have.
     begun = {use.id for use in state.uses if use.starts_ms <= now_ms}.difference(command.upcoming or ())
     uses = tuple(use for use in state.uses if use.id in begun or use.id in (command.admitted or ()))
     if uses != state.uses:

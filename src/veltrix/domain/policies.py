@@ -132,11 +132,14 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
         return slot_offered_until_ms(slot, channel)
     slot_day = spec.day(slot.row.day) if slot else None
     days = [slot_day] if slot_day else ticket_type_days(spec, spec.ticket_type(ticket_type_key))
+    # None means that days do not apply to the type. An empty list means that it is valid only for a separate
+    # check-in list, and every channel but the checkout may still issue such a ticket.
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
-        return UNLIMITED_MS  # staff may issue tickets valid only for a separate check-in list
+        return UNLIMITED_MS
     ends_ms = [known_or(spec.ends_ms(day), UNLIMITED_MS) for day in days if not day.cancelled]
     if not ends_ms:
         return CANCELLED_MS
+    # A ticket whose last day lasts until the event's end needs no limit of its own.
     if Policy.PAST_PERIOD in OVERRIDES[channel] or is_reached(spec.ends_ms(), max(ends_ms)):
         return UNLIMITED_MS
     return max(ends_ms)

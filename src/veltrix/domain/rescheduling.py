@@ -109,14 +109,15 @@ def rescheduled(
 
 def _shifted_days(spec: EventSpec, shift: timedelta, zone: str) -> list[Day]:
     """Shift all days except those that took place and those that were cancelled before a pause."""
-    paused_at = spec.remainder().starts_local if spec.held_days() else ""
+    # The local start of the part that has not taken place, or "" if the event was not paused midway.
+    remainder_start = spec.remainder().starts_local if spec.held_days() else ""
     days = []
     for day in spec.days:
-        if day.took_place or day.starts_local < paused_at:
+        if day.took_place or day.starts_local < remainder_start:
             days.append(day)
         else:
             days.append(Day(day.key, *shifted_times(day, shift, zone), day.cancelled, refund=day.refund))
-    return sorted(days, key=lambda day: day.starts_local) if paused_at else days
+    return sorted(days, key=lambda day: day.starts_local) if remainder_start else days
 
 
 def _rescheduled_item(
@@ -277,6 +278,7 @@ def with_slots_shifted(before: EventSpec, spec: EventSpec) -> EventSpec:
         new_period = spec.day(day_key) or spec
         shift = time_between(old_period.starts_local, new_period.starts_local)
         keeps_duration = shift == time_between(old_period.ends_local, new_period.ends_local)
+        # The set difference holds the slots that the edit has left outside their day.
         if keeps_duration and _slots_outside(spec, day_key) - _slots_outside(before, day_key):
             shifts[day_key or ""] = shift
     try:

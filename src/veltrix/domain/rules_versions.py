@@ -254,6 +254,7 @@ class Fix(Enum):
 
 def as_read_by(version: int, command: Command) -> Command:
     """Return the command without the fields that were introduced after this rules version."""
+    # Most commands set no field that was added after the base version, and need not be rebuilt.
     has_new_field = any(getattr(command, name) is not UNSET for name in NEW_FIELDS.get(type(command), ()))
     # These two commands contain an event's settings, in which newer fields may be nested.
     if has_new_field or isinstance(command, CreateEvent | ChangeEvent):

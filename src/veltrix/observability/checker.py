@@ -156,7 +156,7 @@ class Checker:
         """Check the partitions that have changed or have unplanned facts, and one other in rotation."""
         recent_events: set[str] = set()
         unplanned = self._unplanned
-        limit = max(1, CHECK_NOTICES // self.partitions)
+        facts_per_partition = max(1, CHECK_NOTICES // self.partitions)
         self._partition_in_turn = (self._partition_in_turn + 1) % self.partitions
         for head in await self.queries.heads():
             partition = head.partition
@@ -168,8 +168,8 @@ class Checker:
             # Facts are published up to `head.relayed_seq`, and have their notices up to `planned_seq`.
             planned_seq = await self.notices.position(partition)
             unplanned[partition] = max(0, head.relayed_seq - planned_seq)
-            after_seq = max(0, min(planned_seq, head.relayed_seq) - limit)
-            facts = await self.queries.facts(partition, after_seq, limit)
+            after_seq = max(0, min(planned_seq, head.relayed_seq) - facts_per_partition)
+            facts = await self.queries.facts(partition, after_seq, facts_per_partition)
             recent_events.update(numbered.fact.event for numbered in facts)
             await self._check_notices([numbered for numbered in facts if numbered.seq <= planned_seq])
         self.metrics.unplanned(dict(unplanned))
@@ -194,6 +194,7 @@ class Checker:
         for numbered in facts:
             for registration in {addressee.registration.id for addressee in addressees(numbered.fact)}:
                 notices = await self.notices.of_registration(registration)
+                # A payment reminder has its fact's number too, but cannot stand in for the fact's own notice.
                 seqs = {
                     notice.seq
                     for notice, *_ in notices

@@ -177,7 +177,8 @@ class EngineMetrics:
     def kafka_client(self, client: str, figures: ClientFigures) -> None:
         """Statistics of a Kafka client. Brokers that are no longer listed are down."""
         # The fields of `figures` and of each broker's statistics are in the order of the metric lists.
-        for family, count in zip(self._kafka_clients, figures[:6], strict=True):
+        client_counts = figures[:6]  # all fields except `brokers`
+        for family, count in zip(self._kafka_clients, client_counts, strict=True):
             family.child(client).set(count)
         up, *others = self._kafka_brokers
         for broker, statistics in figures.brokers.items():

@@ -166,6 +166,7 @@ def alertmanager_file(receivers: Sequence[object], *, critical: str, warning: st
             "inhibit_rules": [rule.document() for rule in INHIBITIONS]
             + [
                 {
+                    # A critical alert about an error budget mutes the warning of the same name.
                     "source_matchers": ['severity = "critical"', 'alertname =~ "Veltrix.*BudgetBurns"'],
                     "target_matchers": ['severity = "warning"', 'alertname =~ "Veltrix.*BudgetBurns"'],
                     "equal": ["alertname"],

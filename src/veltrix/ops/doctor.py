@@ -134,6 +134,7 @@ async def examine_all(
     if is_retired(config):
         return results
     url = options.url or await asyncio.to_thread(_registration_url, config)
+    # The registration service reports problems too. Collect those that other checks of this run cover.
     reported_checks = {ProblemKind.CERTIFICATE, ProblemKind.FAILOVER, *(result.name for result in results)}
     if has_data:
         reported_checks.add(ProblemKind.MAIL)
@@ -291,6 +292,7 @@ def _check_sqlite_ledger(path: Path) -> list[CheckResult]:
     finally:
         connection.close()
     text = "\n".join(row[0] for row in rows)
+    # These are the names of the ledger's constraints, which appear in the SQL of its schema.
     missing = [name for name in ("never_oversold", "one_per_email", "one_first_decision") if name not in text]
     if missing:
         remedy = "a bug could now oversell events: restore a backup, then run veltrix audit"

@@ -106,6 +106,7 @@ class DrawAudit:
                 yield "a second reveal"
         elif fact.kind is FactKind.DRAW_FINISHED:
             yield from _check_results(draw, progress)
+            # Forget the entries of the finished draw.
             self._draws[event.id] = _Draw(terms, progress)
             self.finished_count += 1
 
@@ -150,7 +151,7 @@ def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator
 def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
     if draw.undecided:
         yield f"the draw left out {min(draw.undecided)}"
-    if not progress.pools:
+    if not progress.pools:  # the list names no seats, so the winners cannot be recomputed
         return
     hashes = (
         hash_of_list(draw.listed_entries, progress.pools, progress.removals),
@@ -165,6 +166,8 @@ def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
     withdrawn = {
         registration_id for registration_id, entry in draw.listed_entries.items() if entry.withdrew_late
     }
+    # Only entries that got a `place`, or withdrew after closing, take their turn. The latter use up seats but
+    # do not win.
     order = (
         registration_id
         for registration_id in draw.drawn_order

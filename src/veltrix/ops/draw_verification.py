@@ -182,6 +182,7 @@ def verify(
             faults[Check.SIGNATURE] = _signature_fault(proof, public_key)
     is_test = proof.signature is not None and public_key != protocol.QUICKNET.public_key
     result = Verification(weaknesses=weaknesses_of(proof, is_test=is_test), late_ms=late_ms(proof))
+    # Besides the entries, the list has the header lines "removed", "seats" and "outside".
     requested_seats = {} if faults[Check.LIST] else dict(map(_parse_line, lines))
     requested_seats.pop("removed", None)
     result.seats = requested_seats.pop("seats", ())
@@ -236,6 +237,8 @@ def _check_winners(
 
 
 def _list_fault(proof: DrawProof, lines: list[str]) -> str:
+    # Version 1 lists only entry ids. Version 2 adds two header lines and the seats per pool, and version 3
+    # puts a line of removals before them.
     header = ["seats", "outside"] if proof.protocol != protocol.VERSION_1 else []
     rows = list(map(_parse_line, lines))
     if proof.protocol == protocol.VERSION_3:
@@ -263,6 +266,7 @@ def _round_fault(proof: DrawProof) -> str:
     closed_ms, round_chosen_ms = time_ms(proof.closed_at), time_ms(proof.round_fixed_at)
     if closed_ms < time_ms(proof.closes_at):
         return "the list was fixed before the announced time"
+    # `chain_hash` identifies the beacon.
     if proof.chain_hash is None:
         has_beacon_fields = (proof.round, proof.given_up_at) != (None, None)
         return "the proof names a round, but the draw has no beacon" if has_beacon_fields else ""

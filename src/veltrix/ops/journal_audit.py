@@ -120,6 +120,7 @@ class _DerivedJournal:
             is_tracked = key in stored or key in newest
             if is_tracked or registration.has_price() or concerns_journal(fact):
                 newest[key] = registration
+        # Every stored key is also in `newest`, so the difference counts the registrations that are new.
         self.report.registrations += len(newest) - len(stored)
         sums = defaultdict(Sums, {key: Sums(_decode_sums(state)) for key, state in stored.items()})
         for row in rows:
@@ -138,6 +139,7 @@ class _DerivedJournal:
             job_id = await self._rebookings.job_of(fact, series, is_incoming=arrives)
         key = _TransitKey(row.organizer, row.currency, job_id or entry.payment)
         self.in_transit_minor[key] += -entry.amount_minor if arrives else entry.amount_minor
+        # Stuck money is reported at the registration that it left, or else at the one where it arrived.
         if not arrives or key not in self.last_moves:
             self.last_moves[key] = row
         if not self.in_transit_minor[key]:

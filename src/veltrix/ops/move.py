@@ -230,6 +230,8 @@ class _Move:
         if (marker := self.data.moved) is None:
             return False
         target_log_ids = await self.main_import.logs()
+        # The target's ledger names the cluster's log once the move is complete. Until then, it names the
+        # source's log with `MOVING_TOPIC_PREFIX`.
         if target_log_ids == [marker.log]:
             self.data.mark_moved(replace(marker, complete=True))
             self.report.before = True
@@ -243,14 +245,14 @@ class _Move:
         if running.entries:
             raise Mismatch(f"{len(running.entries)} process(es) of the cluster are running; stop them first")
         target_log_ids = await self.main_import.logs()
-        commands, facts = await self.log_copy.ends()
+        command_end_offsets, fact_end_offsets = await self.log_copy.ends()
         if target_log_ids == [MOVING_TOPIC_PREFIX + self._source_log_id]:
             self.report.resumed = True
         else:
             occupied = [*await self.main_import.occupied(), *await self.vault_import.occupied()]
             occupied += [
                 f"{name} in Kafka"
-                for name, ends in (("commands", commands), ("facts", facts))
+                for name, ends in (("commands", command_end_offsets), ("facts", fact_end_offsets))
                 if any(ends.values())
             ]
             if occupied:

@@ -39,17 +39,17 @@ class VatLosses:
         self.events: dict[str, Event] = {}
         """The events whose history may not have been stored, as their last fact shows them."""
         self._read_original_facts = read_original_facts
-        self._storing_partitions: set[int] = set()
-        self._lost: set[str] = set()
+        self._partitions_storing_vat: set[int] = set()
+        self._events_assumed_lost: set[str] = set()
         self._unexplained: set[tuple[str, int]] = set()
         """The event and offset of each command that differs both with and without the history."""
         self._last_switch: tuple[str, int] | None = None
 
     def read(self, numbered: NumberedFact) -> None:
         if (numbered.fact.rules_version or 0) >= Since.STORED_VAT:
-            self._storing_partitions.add(numbered.partition)
+            self._partitions_storing_vat.add(numbered.partition)
         if event := numbered.fact.event_after:
-            self._lost.discard(event.id)
+            self._events_assumed_lost.discard(event.id)
             self.events.pop(event.id, None)
             if self._can_lose(event, numbered.partition):
                 self.events[event.id] = event
@@ -59,7 +59,7 @@ class VatLosses:
         for event_id in state.touched & self.events.keys():
             if loaded := state.events.get(event_id):
                 event = self.events[event_id]
-                loaded.event = without_vat_history(event) if event_id in self._lost else event
+                loaded.event = without_vat_history(event) if event_id in self._events_assumed_lost else event
 
     async def first_difference(self, changes: Changes) -> tuple[str, int] | None:
         """Return the event and offset of the first command whose different result a loss may explain."""
@@ -90,13 +90,13 @@ class VatLosses:
         A second call in a row for the same command means that neither assumption reproduces its result.
         The difference is then recorded as unexplained.
         """
-        self._lost ^= {event_id}
+        self._events_assumed_lost ^= {event_id}
         if self._last_switch == (event_id, offset):
             self._unexplained.add((event_id, offset))
         self._last_switch = event_id, offset
 
     def _can_lose(self, event: Event, partition: int) -> bool:
-        return partition not in self._storing_partitions and event.vat != VatHistory()
+        return partition not in self._partitions_storing_vat and event.vat != VatHistory()
 
 
 async def replay(
@@ -126,7 +126,7 @@ async def replay(
             if offset == start:
                 losses.switch(event_id, offset)
             else:
-                batch_end = offset
+                batch_end = offset  # stop before this command, so that it begins the following batch
             continue
         await ledger.commit(changes)
         for fact in changes.facts:

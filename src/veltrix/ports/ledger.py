@@ -170,7 +170,7 @@ def ticket_row_status(registration: Registration, ticket: Ticket) -> str:
     """
     addon = ticket.addon
     if not ticket.active:
-        if ticket.passed_on is True:
+        if ticket.passed_on is True:  # it was transferred to a registration of its own
             return "passed_on"
         return "cancelled" if addon is UNSET or addon.status in _ACTIVE_ADDONS else addon.status.value
     if addon is not UNSET and registration.status in SEATED:

@@ -109,6 +109,7 @@ def fact_pages(queries: Queries, partition: int, after_seq: int = 0) -> AsyncIte
 def hash_key_pages(
     queries: Queries, organizer: str, order: EventOrder = EventOrder.ID
 ) -> AsyncIterator[list[tuple[str, str]]]:
+    """Yield pages of (event id, id of the key with which the event hashes addresses)."""
     return read_pages(partial(queries.hash_keys, EventQuery(organizer, order=order)), "", lambda row: row[0])
 
 

@@ -125,7 +125,7 @@ class Sales(Standing):
 
     @property
     def charged_minor(self) -> int:
-        """What the books have: the sales, the reservations, and a cancelled event's unrefunded prices."""
+        """The total charged: the sales, the reservations, and a cancelled event's unrefunded prices."""
         return self.figures.sales_minor + self.figures.reserved_minor + self.figures.to_refund_minor
 
     def add(self, part: Sales, rates: Rates) -> None:

@@ -74,7 +74,7 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
     def online_types(self, spec: EventSpec) -> tuple[str, ...] | None:
         """Return the ticket types that get the link to join, or None for all.
 
-        Everybody gets the link after the event has lost its venue, or all of the named types.
+        All types get the link if the event no longer has a venue, or if none of the named types still exists.
         """
         named = self.join_ticket_types
         if named is None or spec.join_url is None or attendance_of(spec) is not Attendance.HYBRID:
@@ -142,6 +142,7 @@ def _listed_step(spec: EventSpec, key: str, listed: Collection[str]) -> str:
     and uses no other pools.
     """
     step = spec.ticket_type(key) if listed else None
+    # A type's `after` is the key of the type whose sale it follows. The first such type counts.
     successors = {ticket_type.after: ticket_type for ticket_type in reversed(spec.ticket_types)}
     while step is not None and step.key not in listed:
         later = successors.pop(step.key, None)

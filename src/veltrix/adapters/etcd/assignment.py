@@ -55,6 +55,7 @@ def plan_assignment(
         wanted_partitions |= member.wanted_partitions
     for partition in sorted(wanted_partitions - owners.keys()):
         candidates = [name for name, member in members.items() if partition in member.wanted_partitions]
+        # Prefer a member below its share, then the one with the fewest partitions, then the oldest.
         chosen = min(
             candidates,
             key=lambda name: (

@@ -17,7 +17,9 @@ class KeyCache:
 
     def __init__(self) -> None:
         self._entries: dict[str, Entry] = {}
+        # The latest revision of each key. Deleted keys stay here, so that a late update cannot revive them.
         self._key_revisions: dict[str, int] = {}
+        # Unlike `revision`, this ignores our own transactions, which may be newer than a listing.
         self._watched_revision = 0
         self._cluster_id = 0
         self.revision = 0

@@ -218,16 +218,17 @@ class Reconciler:
                 self._execute(work)
             except PortError as error:
                 _log.info("etcd could not be asked: %s", error)
-                wait_s = self._schedule_retry()
+                self._schedule_retry()
+                wait_s = _IDLE_S
             except Exception:  # a bug must not end the only thread that acquires and releases
                 _log.exception("a round failed")
-                wait_s = self._schedule_retry()
+                self._schedule_retry()
+                wait_s = _IDLE_S
 
-    def _schedule_retry(self) -> float:
+    def _schedule_retry(self) -> None:
         time.sleep(_RETRY_S)
         with self.lock:
             self.wake()
-        return _IDLE_S
 
     def _plan_round(self) -> _RoundPlan:
         """Return the requests of the next round."""
@@ -380,7 +381,8 @@ class Reconciler:
             known_revision, resets = self.cache.revision, self.cache.resets
         result = self._client.txn(conditions, then, otherwise)
         with self.lock:
-            if result.revision >= known_revision or self.cache.resets != resets:
+            was_reset_meanwhile = self.cache.resets != resets
+            if result.revision >= known_revision or was_reset_meanwhile:
                 return result
             self.cache.reset()
             self.has_listing = False

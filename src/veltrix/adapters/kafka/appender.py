@@ -279,7 +279,10 @@ class Appender:
         self._pending_bytes -= len(append.value)
 
     def _time_out(self, append: _Append) -> None:
-        """End an overdue append: `Unavailable` if the record was never sent, else `OutcomeUnknown`."""
+        """End an overdue append: `Unavailable` if the record was never sent, else `OutcomeUnknown`.
+
+        An append that already has an outcome keeps that outcome.
+        """
         within = f"within {self._timeout_s:g} s"
         if append.client is None:
             self._fail(append, Unavailable(f"Kafka accepted no record of the partition {within}"))

@@ -47,6 +47,7 @@ class Cluster:
 
 async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
     """Inspect the cluster, its topics and each broker. `timeout_s` limits each step, not the total."""
+    # First check the configured bootstrap servers.
     connect_errors = await _connect_errors(settings.bootstrap_servers, timeout_s / 2)
     request_errors = await asyncio.gather(
         *(
@@ -71,6 +72,7 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
         return Cluster(error="the brokers did not answer in time", unresponsive=unresponsive)
     except (PortError, Mismatch, KafkaException, ValueError) as error:
         return Cluster(error=str(error), unresponsive=unresponsive)
+    # Then check every broker, at the address that the cluster advertises for it.
     ids = [broker.id for broker in topics.brokers]
     addresses = [f"{broker.host}:{broker.port}" for broker in topics.brokers]
     connect_errors = await _connect_errors(addresses, timeout_s / 2)

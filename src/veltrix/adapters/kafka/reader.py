@@ -80,7 +80,7 @@ class Reader:
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Return records from `offset` on, waiting up to `wait_s` for the first."""
         deadline_s = self._loop.time() + wait_s
-        has_bounds = False
+        has_asked_leader = False
         while True:
             window = await self._window(partition, offset)
             records, is_full = window.page(offset, max_records)
@@ -95,9 +95,9 @@ class Reader:
                 continue
             remaining_s = deadline_s - self._loop.time()
             # Even a read that does not wait must return the records acknowledged before this call.
-            if wait_s <= 0 and not has_bounds:
+            if wait_s <= 0 and not has_asked_leader:
                 _, window.known_end = await self.fetch_bounds(partition)
-                has_bounds = True
+                has_asked_leader = True
             elif remaining_s <= 0:
                 if self._outage_reason is not None:  # raise an error if the brokers are still unreachable
                     await self.fetch_bounds(partition)

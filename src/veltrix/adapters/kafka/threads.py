@@ -254,6 +254,7 @@ class PolledConsumer(Generic[T]):
         self._disconnected_reports = 0
         assigned = old.assignment()
         for partition, position in zip(assigned, old.position(assigned), strict=True):
+            # A negative offset means none. Use the read position, else the assigned offset, else the end.
             if position.offset >= 0:
                 partition.offset = position.offset
             elif partition.offset < 0:

@@ -43,6 +43,7 @@ def _backlog_of(target: str, entries: Sequence[NoticeEntry]) -> Backlog:
     creation_times_ms = []
     for entry in entries:
         exceeds_own_budget = entry.detail == OVER_BUDGET and entry.notice.own_account
+        # A held notice waits for an operator, who releases or drops it.
         if not entry.held and not exceeds_own_budget:
             creation_times_ms.append(entry.notice.created_ms)
     oldest_ms = min(creation_times_ms, default=None)

@@ -197,6 +197,7 @@ class MemoryLedger(MemoryQueries):
                 outlasting and event.status in _ACTIVE_EVENT_STATUSES and event_end_ms < before_ms <= deadline
             ):
                 deadlines.append(
+                    # One millisecond early, so that the hold sorts before the end of its event.
                     DueItem(event.organizer, event.id, registration_id, hold_number, event_end_ms - 1)
                 )
         for row in tables.events.values():

@@ -92,6 +92,7 @@ class NoticeEntry:
         return (
             (notice.created_ms, self.place) < (other.created_ms, later.place)
             and notice.stored_channel == other.stored_channel
+            # A `thread` marks an order of several registrations, whose mails wait for any recipient.
             and (notice.recipient == other.recipient or bool(notice.thread or other.thread))
             and is_worth_waiting_for
         )
@@ -133,6 +134,7 @@ class NoticeRows:
         self._positions: dict[int, int] = {}  # partition -> seq of the last processed fact
         self._entries: dict[str, NoticeEntry] = {}
         self._open_entries: dict[str, NoticeEntry] = {}  # finished ones are pruned at the next claim
+        # (organizer, partition, seq, recipient, channel) of each notice, so that none is added twice.
         self._keys: set[tuple[str, int, int, str, str]] = set()
         self._jobs: dict[tuple[int, int], FanOut] = {}
         self._held_up_to: dict[int, int] = {}  # partition -> seq up to which notices are held

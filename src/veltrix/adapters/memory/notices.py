@@ -296,6 +296,7 @@ class MemoryNotices(MemoryDeliveries):
         """Yield the lane's due notices, or the earlier mails that they wait for, and postpone the rest."""
         mails_by_order: dict[str, list[NoticeEntry]] = {}
         for entry in self._open_entries.values():
+            # `thread` is the common key of an order that has several registrations.
             order_key = entry.notice.thread or entry.notice.registration
             if order_key and entry.status in OPEN and not entry.notice.to_endpoint:
                 mails_by_order.setdefault(order_key, []).append(entry)
@@ -338,6 +339,7 @@ def _first_in_sequence(
         blockers = [other for other in others if other.blocks(entry, now_ms, lane)]
         if not blockers:
             return entry
+        # If a blocker is due only later, postpone this notice until then. Otherwise try the oldest blocker.
         due_ms = max(mail.due_ms or 0 for mail in (entry, *blockers) if mail.status in WAITING)
         if due_ms > now_ms:
             entry.due_ms = due_ms

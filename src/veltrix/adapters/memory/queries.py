@@ -202,7 +202,8 @@ class MemoryQueries:
         self._check_open()
         tables = self._tables
         events = {event for event, _ in people}
-        # Edited, transferred and very old registrations may contain addresses that have no hash.
+        # Edited and transferred registrations, and those from before rules version 6, may contain
+        # addresses that have no hash.
         found = {
             Mention(decision.event, decision.subject, is_certain=False)
             for partition in tables.partitions.values()
@@ -230,6 +231,7 @@ class MemoryQueries:
         stored = self._tables.partitions.get(partition)
         if stored is None:
             return None, None
+        # The lists hold (a batch's next offset, time) and (a publication's last fact number, time).
         batch = bisect_right(stored.commit_times, offset, key=lambda item: item[0])
         publication = bisect_left(stored.publication_times, seq, key=lambda item: item[0])
         return (

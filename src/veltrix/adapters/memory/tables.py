@@ -96,6 +96,7 @@ class Tables:
     registrations_by_person: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """Maps (event id, person) to the ids of that person's registrations."""
     registrations_by_guest: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """Maps (event id, person) to the ids of the registrations that have named that person on a ticket."""
     decisions_by_person: dict[tuple[str, str], list[Decision]] = field(default_factory=dict)
     exclusive: set[str] = field(default_factory=set)
     """The ids of the registrations that fall under their event's limit of one per e-mail address."""
@@ -210,6 +211,7 @@ class Tables:
         for row in changes.pools:
             key = row.event, row.pool
             before = staged.pools[key] if key in staged.pools else self.pools.get(key)
+            # After the capacity was lowered, the seats already taken may stay, but their number only falls.
             ceiling = row.capacity if before is None else max(row.capacity, min(before.ceiling, row.taken))
             if row.capacity < 0 or not 0 <= row.taken <= ceiling:
                 raise Rejected(

@@ -50,10 +50,10 @@ class HttpConnection(asyncio.Protocol):
         self._reset()
 
     def _reset(self) -> None:
-        self._status = 0
+        self._status = 0  # 0 until the headers of the final response are complete
         self._retry_after: str | None = None
         self._body = bytearray()
-        self._ends_at_close = True
+        self._ends_at_close = True  # a body without a stated length ends when the connection closes
         self._head_bytes = 0
         self._awaits_excerpt = False
 

@@ -326,6 +326,7 @@ class Mollie(HttpProvider):
         path = f"/v2/payments/{order.reference}/refunds"
         existing_refunds = await self.refunds(account, order.reference, order.currency)
         for refund in existing_refunds:
+            # `order` is our refund request, and `refund.order` is the id of the request behind a refund.
             if refund.order == order.id:
                 return refund
         body = {
@@ -442,10 +443,10 @@ class Mollie(HttpProvider):
                         item.id,
                         _SETTLEMENT_PARTS[part],
                         amount_minor,
-                        0,
-                        currency,
-                        _to_ms(item.created),
-                        payment_id,
+                        fee_minor=0,
+                        currency=currency,
+                        at_ms=_to_ms(item.created),
+                        payment=payment_id,
                     )
                 )
         if page.links.next_cursor:
@@ -583,7 +584,7 @@ def _to_payment(payment: _Payment) -> ProviderPayment:
         payment.id,
         state,
         payment.links.checkout.href if payment.links.checkout is not None else "",
-        payment.id,
+        payment.id,  # the reference for refunds, which Mollie attaches to the payment itself
         _to_minor(payment.amount) if state is ProviderPaymentState.PAID else 0,
         disputed=withdrawn_minor > 0,
         withdrawn_minor=withdrawn_minor,

@@ -402,6 +402,7 @@ class Stripe(HttpProvider):
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
         """Create a refund unless it already exists. Stripe forgets idempotency keys after some days."""
         for refund in await self.refunds(account, order.reference, order.currency):
+            # `order` is our refund request, and `refund.order` is the id of the request behind a refund.
             if refund.order == order.id:
                 return refund
         form = {
@@ -433,9 +434,9 @@ class Stripe(HttpProvider):
         owner = await self._fetch_account(account)
         secret = account.secret
         name = (owner.business_profile or _Profile()).name or ""
-        return VerifiedAccount(
-            name, secret.startswith(self.traits.test_key_prefixes), secret.startswith("rk_"), owner.id
-        )
+        is_test_key = secret.startswith(self.traits.test_key_prefixes)
+        is_restricted_key = secret.startswith("rk_")
+        return VerifiedAccount(name, is_test_key, is_restricted_key, owner.id)
 
     async def _fetch_account(self, account: ProviderAccount) -> _Account:
         try:
@@ -568,6 +569,7 @@ class Stripe(HttpProvider):
         }
         return replace(
             payment,
+            # `DisputeStatus` lists the most urgent status first.
             dispute_status=next((status for status in DisputeStatus if status in statuses), None),
             movements=(
                 *payment.movements,

@@ -86,7 +86,9 @@ def commit_parameters(changes: Changes, stored_events: Mapping[str, Event], now_
             for registration in changed
         ],
         _all_ticket_rows(changed),
+        # The events of the batch's registrations whose existence the server must still check.
         [event for event in one_per_email if event not in stored_events],
+        # The changed events, then the counters of all events, the changed pools, and the removed pools.
         [event_row(row.event) for row in changes.events if stored_events.get(row.event.id) is not row.event],
         [(row.event.id, row.next_ticket_number, encode_json(row.code_uses)) for row in changes.events],
         [(row.event, row.pool, row.capacity, row.taken) for row in changes.pools],

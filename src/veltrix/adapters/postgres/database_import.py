@@ -168,6 +168,7 @@ class DatabaseImport:
         """Compare a table with `pages`. Return the count of equal rows, and the first difference or ""."""
         column_names, key_length = _COLUMNS[table]
         columns = [f'"{column}"' for column in column_names.split()]
+        # PostgreSQL stores a key's id as a UUID, whereas the source has it without hyphens.
         selected = ["translate(id::text, '-', '')", *columns[1:]] if table == "vault.keys" else columns
         query = f"SELECT {', '.join(selected)} FROM {table} ORDER BY {', '.join(columns[:key_length])}"
         equal_rows = 0

@@ -170,6 +170,7 @@ class PostgresLedger(PostgresQueries):
             return tuple(row)
 
         async def end_previous() -> None:
+            """If `take` still waits after half of its lock timeout, end the previous owner's session."""
             await asyncio.sleep(self._postgres.settings.lock_timeout_s / 2)
             if backend_pids:
                 values = (partition, term.epoch, term.revision, session, backend_pids[-1])

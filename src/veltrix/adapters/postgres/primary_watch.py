@@ -139,6 +139,7 @@ class PrimaryWatch:
     async def _watch(self, address: Address, settings: PostgresSettings) -> None:
         """Check at intervals whether this address leads to a newer primary, until the task is cancelled."""
         is_only_address = len(self._tasks) == 1
+        # `checked_recency` is the primary that was known at the last check. `ANY_RECENCY` forces a new check.
         checked_recency, since_login, since_poll = ANY_RECENCY, Stopwatch(), Stopwatch()
         settings = replace(settings, connect_timeout_s=settings.connect_timeout_s * _LOGIN_TIMEOUT_SHARE)
         logins, heartbeat = Logins(settings, settings.application), _Heartbeat()

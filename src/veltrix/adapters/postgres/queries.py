@@ -98,7 +98,8 @@ WITH RECURSIVE names (name) AS (
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name COLLATE "C" LIMIT $1
 """
 # The registrations that may mention the given people. The last column is true if the person is known to be a
-# contact or guest. It is false for edited, transferred or very old ones, which may have unhashed addresses.
+# contact or guest. It is false for registrations that were edited, transferred or decided before rules
+# version 6, which may have unhashed addresses.
 _MENTIONS: Final = """
 WITH people AS (SELECT * FROM unnest($1::text[], $2::text[]) AS pairs (event, person))
 SELECT event, subject, true FROM ledger.decisions WHERE person = ANY($2) AND (event, person) IN (TABLE people)
@@ -432,7 +433,7 @@ class PostgresQueries:
 
     def _decode_event(self, row: Sequence[Any]) -> Event:
         """Decode an event. Events are read far more often than they change, so decoded ones are cached."""
-        event_id, version, changed_ms = row[0], row[5], row[8]
+        event_id, version, changed_ms = row[0], row[5], row[8]  # positions in `EVENT_COLUMNS`
         cached = self._events.get(event_id)
         if cached is not None and cached.version == version and cached.changed_ms == changed_ms:
             return cached

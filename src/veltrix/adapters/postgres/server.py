@@ -274,7 +274,9 @@ class Postgres:
         """
         if is_connection_lost(error) or link.connection.is_closed():
             link.drop()
-            if call_s < self.settings.statement_timeout_s or not self._has_answered_within(call_s):
+            has_timed_out = call_s >= self.settings.statement_timeout_s
+            is_only_slow = has_timed_out and self._has_answered_within(call_s)
+            if not is_only_slow:
                 self._invalidate_pool(link)
             if isinstance(error, AttributeError):  # asyncpg, if dropped between the round trips of one query
                 error = ConnectionAbortedError("the connection was closed during the query")

@@ -70,6 +70,7 @@ class AccountServers:
             return AccountFault.UNREACHABLE
         if attempt.code in TEMPORARY:
             return AccountFault.DEFERRED
+        # After a successful login, a refusal that would affect every mail points to the sender address.
         return AccountFault.SENDER if attempt.is_server_unavailable else AccountFault.MESSAGE
 
     async def read_reports(

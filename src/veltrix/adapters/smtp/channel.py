@@ -121,7 +121,7 @@ class SmtpChannel:
         if self._free_slots:
             self._free_slots -= 1
         elif not await self._wait_for_slot(deadline_s - self._timeout_s / 2):
-            # With little time left the server might accept the mail, but answer too late.
+            # Give up after half of the time. With less left, the server might accept, but answer too late.
             return Attempt(
                 SendOutcome.NOT_SENT,
                 "every connection stayed busy",
@@ -202,6 +202,7 @@ class SmtpChannel:
         self._free_slots += 1
 
     async def _send(self, mail: Mail, deadline_s: float) -> Attempt:
+        """Send on an idle connection or a new one. Only a failure of a reused connection is retried."""
         reused = self._take_idle()
         while True:
             try:

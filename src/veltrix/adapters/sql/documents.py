@@ -89,6 +89,7 @@ class SqlDocuments:
                 values.append(value)
                 query += f" AND {column} = ${len(values)} AND {column} <> ''"
         if not selection.with_archived:
+            # Archiving marks one version, so a later change takes the document out of the archive.
             query += " AND archived_version <> version"
         if selection.before is not None:
             values += selection.before

@@ -225,7 +225,10 @@ async def _rebuild_balances(partition: int, run: Run) -> None:
 
 
 def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> str:
-    """Return an `AND` clause for each condition that has operands, and append the operands to `values`."""
+    """Return an `AND` clause for each condition that has operands, and append the operands to `values`.
+
+    A condition is the start of a comparison, such as "day >=". Operands that are all empty mean no filter.
+    """
     text = ""
     for condition, operands in conditions:
         if any(operands):

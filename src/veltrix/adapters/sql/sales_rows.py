@@ -16,6 +16,7 @@ _EQUAL_SALES: Final = """
 SELECT event, referral, sale_figures, count(*) FROM registration.order_rows
 WHERE {} GROUP BY event, referral, sale_figures
 """
+# In `order_events`, `day` is the event's date, or the marker `PASSES` or `POSTPONED` in place of a date.
 _OF_EVENTS: Final = "event IN (SELECT event FROM registration.order_events WHERE organizer = $1 AND {})"
 _BY_SALE_DATE: Final = _EQUAL_SALES.format("organizer = $1 AND sold_day BETWEEN $2 AND $3")
 _BY_EVENT_DATE: Final = _EQUAL_SALES.format(

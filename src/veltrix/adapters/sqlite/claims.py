@@ -51,6 +51,8 @@ StatusDeltas = Counter[str]
 """Collects the changes to the number of notices in each status."""
 Defer = Callable[[Work], None]
 """Hands a write to the committing thread. Only for writes that this module does not read back."""
+_HEALTHY_TARGET: Final = ("closed", "", 0, 0.0)
+"""The `state`, `why`, `blocked_until_ms` and `paced_ms` of a target that has no row yet."""
 
 
 def _priority_case(priority: Priority) -> str:
@@ -117,6 +119,7 @@ _SELECT_CLAIMED: Final = f"""
 SELECT status, attempts, fence, tried_before, {NOTICE_COLUMNS}
 FROM (SELECT value AS wanted FROM json_each(?)) CROSS JOIN notices ON place = wanted
 """
+# Held notices have no due time, and are left for the operator.
 _END_DISABLED: Final = f"""
 UPDATE notices SET status = 'dead', due_ms = NULL, detail = ?, fence = fence + 1
 WHERE {TARGET} = ? AND status = ? AND (status = 'pending' OR due_ms > 0) AND {WAITING}
@@ -217,7 +220,7 @@ def claim(
             _end_disabled(connection, target, reason, deltas)
     selected: dict[int, Lane] = {}
     for target, lanes in turns.order(list(_due_lanes(connection, now_ms))).items():
-        state, _, blocked_until_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
+        state, _, blocked_until_ms, paced_ms = targets.get(target, _HEALTHY_TARGET)
         if blocked_until_ms > now_ms:
             continue
         max_selected = min(limit, len(selected) + _claim_limit(allowed.of(target), state, paced_ms, now_ms))
@@ -237,7 +240,7 @@ def claim(
     deltas["attempting"] += len(selected)
     defer(lambda connection: connection.execute(_CLAIM, (now_ms + lease_ms, now_ms, places)))
     for name, count in Counter(item.notice.target for item in claimed).items():
-        state, _, _, paced_ms = targets.get(name, ("closed", "", 0, 0.0))
+        state, _, _, paced_ms = targets.get(name, _HEALTHY_TARGET)
         target_limit = allowed.of(name)
         if target_limit.rate_per_s:
             connection.execute(

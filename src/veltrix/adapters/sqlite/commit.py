@@ -237,6 +237,7 @@ def batch_statements(
         (id_, NONE, *decision, *fact, *registration, *ticket)
         for id_, (decision, fact, registration, ticket) in enumerate(zip(*padded, strict=True), 1)
     ]
+    # This row conflicts with the stored row 0, and the resulting UPDATE fires the trigger.
     rows.append((0, _header_json(changes, stored_events, has_duplicate), *chain.from_iterable(_FILLERS)))
     return bulk_inserts("INSERT INTO batch", rows, "ON CONFLICT (id) DO UPDATE SET head = excluded.head")
 
@@ -272,6 +273,7 @@ def _header_json(changes: Changes, stored_events: Mapping[str, Event], has_dupli
         "fault": find_inconsistency(changes),
         "events": [_event(changes.partition, event) for event in changed],
         "counters": [(row.event.id, row.next_ticket_number, row.code_uses) for row in changes.events],
+        # The numbers of registration and ticket rows that the trigger must write.
         "registrations": len(changes.registrations),
         "seats": sum([len(registration.items) for registration in changes.registrations]),
         "pools_removed": changes.pools_removed,

@@ -218,10 +218,12 @@ class SqliteLedger(SqliteQueries):
             values = (term.epoch, term.revision, owner, log.partitions, partition, log.topic_id, start_offset)
             previous = connection.execute(_NEXT_OFFSET, (partition,)).fetchone()
             row = connection.execute(_REBIND, values).fetchone()
+            # The offset may have jumped to the new log, so index the decisions that it has left behind.
             if previous is not None and row is not None:
                 for statement in index_statements(partition, previous[0], head_of(row).next_offset):
                     connection.execute(*statement)
             if row is None:
+                # The partition is new, is too far ahead, or has a newer owner (see `_insert_partition`).
                 query = "SELECT next_offset, topic_id FROM partitions WHERE partition = ?"
                 current = connection.execute(query, (partition,)).fetchone()
                 if current is not None:

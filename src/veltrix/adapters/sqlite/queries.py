@@ -137,7 +137,8 @@ WITH RECURSIVE names (name) AS (
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name LIMIT ?
 """
 # The registrations that may mention the given people. The last column is true if the person is known to be a
-# contact or guest. It is false for edited, transferred or very old ones, which may have unhashed addresses.
+# contact or guest. It is false for registrations that were edited, transferred or decided before rules
+# version 6, which may have unhashed addresses.
 _MENTIONS: Final = f"""
 WITH people AS (SELECT value ->> 0 AS event, value ->> 1 AS person FROM json_each(?1))
 SELECT event, subject, true FROM decisions
@@ -397,6 +398,7 @@ class SqliteQueries:
         with self._snapshots.read() as connection:
             committed = connection.execute(_COMMIT_TIME, (row_id_of(partition, offset),)).fetchone()
             published = None
+            # An older file that is opened read-only lacks this table.
             if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'published'").fetchone():
                 published = connection.execute(_PUBLISH_TIME, (first, last)).fetchone()
         committed_ms = committed[0] if committed else None
@@ -458,7 +460,7 @@ class SqliteQueries:
 
     def _decode_event(self, row: tuple[Any, ...]) -> Event:
         """Decode an event. Events are read far more often than they change, so decoded ones are cached."""
-        event_id, version, changed_ms = row[0], row[5], row[8]
+        event_id, version, changed_ms = row[0], row[5], row[8]  # positions in `EVENT_COLUMNS`
         cached = self._events.get(event_id)
         if cached is not None and cached.version == version and cached.changed_ms == changed_ms:
             return cached

@@ -50,7 +50,7 @@ class TablesFile(FileStore):
     async def _commit_group(self, group: list[Statement]) -> list[list[Any]]:
         async with self._writer.transaction() as connection:
             if group is self._group:
-                self._commit = None
+                self._commit = None  # the transaction has begun, so later statements start a new group
             return [connection.execute(*statement).fetchall() for statement in group]
 
     async def transaction(self, work: Callable[[Run], Awaitable[T]]) -> T:

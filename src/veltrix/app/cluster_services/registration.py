@@ -68,6 +68,7 @@ async def _build_alerts(
     diagnose: Callable[[], Iterable[Diagnosis]],
 ) -> OperatorAlerts:
     """Build the alerts with the checks that only a cluster has, and export the free disk space."""
+    # The sizes of database files are measured only on a single machine, so `used` reports none.
     setup.metrics.storage(partial(free_space, ENGINE_DIRECTORIES), used=dict)
     ledger, vault = await setup.postgres(), await setup.postgres(vault=True)
     checks: Checks = {
@@ -95,7 +96,7 @@ async def build(setup: EngineSetup, port: int, connections: Connections) -> Serv
 
     def diagnose() -> list[Diagnosis]:
         problems = [*engines.diagnose(), *setup.diagnose_clocks(), *connections.diagnose()]
-        return problems + alerts.monitor.check_results()
+        return problems + alerts.monitor.check_results()  # `alerts` is built below, from the service
 
     def settings(config: Config) -> Settings:
         return registration_settings(

@@ -75,8 +75,10 @@ class Fence:
             return True
         # A later revocation could take the key from a primary that nobody has followed yet.
         await self._etcd.run(self._etcd.lease_revoke, state.release.lease)
+        # After an early election, the old primary may still commit until the other standby leaves it.
         if is_early_election(state):
             return await self._has_follower(state) and not await self._etcd.run(self._has_led_before, state)
+        # Otherwise only the old primary needs a follower, because it may lack its successor's commits.
         own = await self._node.servers.status(self._node.url)
         return not is_leader_deposed(state, own.timeline) or await self._has_follower(state)
 

@@ -154,9 +154,11 @@ class Watcher:
                 await self._change(state, [RELEASE, LEADER], delete(RELEASE))
         elif age_s >= state.settings.ttl:
             closed = put(RELEASE, json.encode(structs.replace(release, is_open=False)))
-            # If nobody has won, the old leader's vote must count again.
-            unused = [delete(FAILOVER)] if state[FAILOVER].mod_revision == released_at else []
-            await self._change(state, [RELEASE, FAILOVER], closed, *unused)
+            # The failover request from `release` excludes the old leader. If nobody has won, that request
+            # is still there, and is deleted so that the old leader counts again.
+            is_request_unused = state[FAILOVER].mod_revision == released_at
+            request_deletion = [delete(FAILOVER)] if is_request_unused else []
+            await self._change(state, [RELEASE, FAILOVER], closed, *request_deletion)
 
     async def _change(self, state: ClusterState, unchanged: Iterable[str], *changes: rpc.RequestOp) -> bool:
         """Apply the changes if the keys `unchanged` are as in `state`, and return whether they were."""

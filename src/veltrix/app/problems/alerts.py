@@ -148,10 +148,13 @@ class OperatorAlerts:
         new_problems = [problem for key, problem in self._open.items() if key not in announced_keys]
         ended = list(filter(self._has_ended, announced))
         # A disk that was nearly full and is full now has not recovered.
-        successors: set[str] = set()
-        for problems in self._rounds:
-            successors.update(_group(problems[key]) for key in problems if key not in announced_keys)
-        resolved = [problem for problem in ended if _group(problem) not in successors]
+        groups_with_unannounced_problems = {
+            _group(problem)
+            for problems in self._rounds
+            for key, problem in problems.items()
+            if key not in announced_keys
+        }
+        resolved = [problem for problem in ended if _group(problem) not in groups_with_unannounced_problems]
         if not new_problems and not resolved:
             return True
         parts = [self._describe(problem) for problem in new_problems]

@@ -54,6 +54,7 @@ class FailoverCheck:
             yield suspension
         held_back = state[HELD_BACK].value.decode()
         if not held_back and not state.leader:
+            # There is no leader, and the former primary is barred from taking the leader key again.
             held_back = state.deposed
         if held_back:
             yield Diagnosis(

@@ -18,8 +18,8 @@ def transfer_ownership_at_exit(directory: Path) -> None:
         atexit.register(transfer_ownership, directory)
 
 
-def transfer_ownership(directory: Path, of: int = 0) -> None:
-    """Give the directory's owner everything in it that belongs to the user with the id `of` (0 is root).
+def transfer_ownership(directory: Path, from_uid: int = 0) -> None:
+    """Give the directory's owner everything in it that belongs to the user `from_uid` (0 is root).
 
     Symbolic links and files with several hard links are skipped.
     """
@@ -27,7 +27,7 @@ def transfer_ownership(directory: Path, of: int = 0) -> None:
         directory_stat = directory.stat()
     except OSError:
         return
-    if directory_stat.st_uid == of:
+    if directory_stat.st_uid == from_uid:
         return
     for _, folders, files, directory_fd in os.fwalk(directory):
         for name in (*folders, *files):
@@ -36,7 +36,7 @@ def transfer_ownership(directory: Path, of: int = 0) -> None:
                 is_safe_to_chown = stat.S_ISDIR(info.st_mode) or (
                     stat.S_ISREG(info.st_mode) and info.st_nlink == 1
                 )
-                if is_safe_to_chown and info.st_uid == of:
+                if is_safe_to_chown and info.st_uid == from_uid:
                     os.chown(
                         name,
                         directory_stat.st_uid,

@@ -25,7 +25,10 @@ def check_organizer(organizer: str) -> None:
 
 
 def refuse_alias(config: Config, organizer: str | None) -> None:
-    """Raise a usage error if the name is an alias, whose links lead to another organizer."""
+    """Raise a usage error if the name is an alias, whose links lead to another organizer.
+
+    Only an organizer with the reserved name `FORMER_CANARY_ORGANIZER` can choose a public alias.
+    """
     import asyncio
 
     if organizer and organizer in asyncio.run(_aliases(config)):

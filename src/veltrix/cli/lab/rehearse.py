@@ -147,7 +147,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         is_steady = bool(markdown or remark or more or fit_rate) or rehearsal != Rehearsal()
         _check_options(fault or [], rush=rush, needs_rush=bool(over or pay), is_steady=is_steady)
         cluster = _open_cluster(directory.resolve(), profile, hosts, processing)
-        cluster = switch_early_failover(cluster, early_failover or (rush > 0 and cluster.plan.under_patroni))
+        cluster = switch_early_failover(cluster, early_failover or _rush_uses_early_failover(cluster, rush))
         if keep and not cluster.is_running:
             cluster.up()
         if rush:
@@ -168,6 +168,11 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     table = report.markdown(results, remark or _describe_setup(cluster))
     report.write_markdown(markdown or cluster.directory / "rehearsed.md", table)
     _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
+
+
+def _rush_uses_early_failover(cluster: LocalCluster, rush: int) -> bool:
+    """Whether a rush turns early failover on, which needs PostgreSQL nodes that elect a primary (Patroni)."""
+    return rush > 0 and cluster.plan.under_patroni
 
 
 def _describe_setup(cluster: LocalCluster) -> str:
@@ -211,6 +216,7 @@ def _print_and_exit(results: Sequence[Result], *, as_json: bool, allow_slow: boo
         print_json(report.as_json(results))
     else:
         report.print_table(results, console())
+    # `kept` means that no guarantee was violated, and `in_time` that the recovery met its time goals.
     passed = all(result.kept and (allow_slow or result.in_time) for result in results)
     raise typer.Exit(ExitCode.OK if passed else ExitCode.NEGATIVE)
 

@@ -219,9 +219,10 @@ def _seeds(first: int, features: list[str] | None) -> Iterable[int]:
             raise typer.BadParameter(f"{name!r} is not a feature; use one of {known}", param_hint="--with")
     wanted = set(features or ())
     disasters = wanted.intersection(DISASTERS)
-    has_feature = any(name in FEATURES for name in wanted)
+    has_ordinary_feature = any(name in FEATURES for name in wanted)
+    # Any other name is a specific disaster or the general word "disaster".
     has_disaster = any(name not in FEATURES for name in wanted)
-    if len(disasters) > 1 or (has_feature and has_disaster):
+    if len(disasters) > 1 or (has_ordinary_feature and has_disaster):
         raise typer.BadParameter("a run with a disaster has no other feature", param_hint="--with")
     if wanted >= {"courses", "draws"}:
         raise typer.BadParameter("a run with courses has no draws", param_hint="--with")

@@ -120,6 +120,11 @@ def forecast(
 async def _run_prediction(
     config: Config, options: PlanOptions, rehearsal_dir: Path, *, calibrate: bool, keep: bool
 ) -> PlanResult:
+    """Predict for the hardware that the options describe, and update the stored calibration.
+
+    `actual_setup` is the real deployment, with the values that an earlier `--keep` saved. `setup` adds this
+    run's options, and is used for the prediction. Only `actual_setup` is stored.
+    """
     situation = await _build_situation(config, options)
     with _as_usage_error(f"the rehearsals in {rehearsal_dir} cannot be read: "):
         recovery = read_recovery_times(rehearsal_dir)

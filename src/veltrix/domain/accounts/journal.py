@@ -190,11 +190,11 @@ def entries_between(before: Account, after: Account, today: str) -> tuple[Entry,
     if not after.test_payments:
         return _real_entries(before.without_test_payments(), after, today)
     # Leave the reversed payments out of both states, so that the comparison does not book them again.
-    corrected = replace(before, test_payments=before.test_payments + after.test_payments)
+    before_with_new_marks = replace(before, test_payments=before.test_payments + after.test_payments)
     reversals = _reversals(before.without_test_payments(), after.test_payments, today)
     return (
         *reversals,
-        *_real_entries(corrected.without_test_payments(), after.without_test_payments(), today),
+        *_real_entries(before_with_new_marks.without_test_payments(), after.without_test_payments(), today),
     )
 
 
@@ -206,9 +206,10 @@ def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Itera
         if funds.payment in test_ids:
             origin = _Side(funds.pot, funds.ticket_number, funds.order)
             yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
-    # Reverse their chargebacks too, except for the part that funds have already offset.
+    # Reverse their chargebacks too, except for the part that funds have already offset. For that purpose,
+    # compare the account with a version in which the bank has withdrawn only the offset part.
     reversed_disputes = tuple(
-        Dispute(dispute.payment, dispute.offset_minor)
+        Dispute(dispute.payment, withdrawn_minor=dispute.offset_minor)
         for dispute in account.disputes
         if dispute.payment in test_ids
     )

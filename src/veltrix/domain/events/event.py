@@ -136,6 +136,7 @@ class TicketType(Struct, frozen=True):
     """Whether the type is shown only to people with an access code for it. `needs_code` restricts buying."""
     after: AddedLater[str | None] = None
     """The key of the previous price step, which must be sold out or over before this type is sold."""
+    # Price steps are ticket types that succeed each other, such as "early bird" and then "regular".
     tax_bp: AddedLater[int] = 0
     """The included tax rate in hundredths of a percent. `tax_parts` have their own rates."""
     minimum_minor: AddedLater[int | None] = None
@@ -497,7 +498,10 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         )
 
     def day_admits(self, key: str, ticket_types: Collection[str]) -> bool:
-        """Whether a ticket with these ticket type and add-on keys is valid on the day `key`."""
+        """Whether a ticket with these ticket type and add-on keys is valid on the day `key`.
+
+        Both the types' `valid_days` and a custom check-in list with the day's key can exclude the ticket.
+        """
         for ticket_type in map(self.ticket_type, ticket_types):
             if ticket_type and ticket_type.valid_days is not None and key not in ticket_type.valid_days:
                 return False

@@ -73,6 +73,7 @@ class ProgrammeItem(Struct, frozen=True):
     details: Text | None = None
     day: int = 1
     slots: AddedLater[SlotRow | None] = None
+    # `is_night` in `slots/timetable.py` counts early hours before the day's start as the following night.
     next_date: AddedLater[bool | None] = None
     """Whether `time` is after the midnight that ends the day. None leaves that to `is_night`."""
 

@@ -141,7 +141,7 @@ def reveals_join_url(text: str, spec: EventSpec) -> bool:
 
 def _differences(old: EventSpec, new: EventSpec) -> list[tuple[ChangeAspect, str | None]]:
     """Each changed aspect, with the key of the day if only that day moved."""
-    moved = [day.key for day in new.days if _times(old.day(day.key) or day) != _times(day)]
+    moved = [day.key for day in new.days if (old_day := old.day(day.key)) and _times(old_day) != _times(day)]
     differences: list[tuple[ChangeAspect, str | None]] = []
     if old.postponed_ms != new.postponed_ms:
         differences.append((ChangeAspect.TIME, None))

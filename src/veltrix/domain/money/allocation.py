@@ -123,6 +123,7 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
     """
     price_minor = ticket.price_minor if is_charged(registration, ticket) else 0
     fee_minor = ticket.fee_minor
+    # The retained part of a cancelled donation stays a donation, so it is charged as a price, not a fee.
     if ticket.donation and ticket.kept_minor and books.keeps_donations:
         price_minor, fee_minor = ticket.kept_minor, fee_minor - ticket.kept_minor
         _donate_undecided(books, ticket)
@@ -153,6 +154,7 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
     fee_claims = [claim for claim in claims if claim.pot is Pot.FEE]
     increase_minor = fee_minor - _charged_minor(books, fee_claims)
     if increase_minor > 0:
+        # An order's undecided money for the ticket also counts towards its share of the fee.
         fee_weights.update(
             {claim.order: books.charges[claim] for claim in claims if claim.pot is Pot.UNDECIDED}
         )
@@ -191,7 +193,8 @@ def _lower_charges(books: Bookkeeper, claims: list[Claim], amount_minor: int) ->
     """Lower these charges, unpaid parts first and then the newest. Returns the reduction by order id."""
     lowered = Counter[str]()
     unpaid = [(claim, books.charges.get(claim, 0) - books.paid_minor(claim)) for claim in reversed(claims)]
-    paid = [(claim, books.charges.get(claim, 0) - max(0, minor)) for claim, minor in unpaid]
+    # The unpaid amount is negative for an overpaid charge, whose paid part is then the whole charge.
+    paid = [(claim, books.charges.get(claim, 0) - max(0, unpaid_minor)) for claim, unpaid_minor in unpaid]
     for claim, part_minor in take_in_order(amount_minor, [*unpaid, *paid]):
         books.charge(claim, -part_minor)
         lowered[claim.order] += part_minor

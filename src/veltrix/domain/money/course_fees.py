@@ -39,24 +39,27 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     refund_totals = Counter[tuple[int, str]]()
     per_ticket_refunds_minor = 0  # the total refund if each ticket were rounded separately
     for spec, registration in occurrences:
-        percent_of = partial(cancellation_refund_percent, spec, registration, now_ms)
-        organizer_decides = percent_of() is None
+        refund_percent = partial(cancellation_refund_percent, spec, registration, now_ms)
+        # Without a ticket as its argument, `refund_percent` uses the order's oldest ticket.
+        organizer_decides = refund_percent() is None
         if organizer_decides or registration.payment is UNSET or registration.checked_in():
             return {}
         priced_tickets = _priced_tickets(registration)
         price_minor = sum(ticket.price_minor for ticket in priced_tickets)
         earlier_refunds_minor = refund_totals.total()
         for ticket in priced_tickets:
-            terms = percent_of(ticket) or 0, ticket.currency
+            percent_and_currency = refund_percent(ticket) or 0, ticket.currency
             # Round the running total instead of each share, so that rounding errors do not add up.
-            price_totals[terms] += ticket.price_minor
-            refund_totals[terms] = refund_minor(price_totals[terms], *terms)
-            per_ticket_refunds_minor += refund_minor(ticket.price_minor, *terms)
+            price_totals[percent_and_currency] += ticket.price_minor
+            refund_totals[percent_and_currency] = refund_minor(
+                price_totals[percent_and_currency], *percent_and_currency
+            )
+            per_ticket_refunds_minor += refund_minor(ticket.price_minor, *percent_and_currency)
         refund_share_minor = refund_totals.total() - earlier_refunds_minor
         # Refunds made in the payment provider's dashboard count towards each ticket's refund.
         if any(ticket.refunded_minor for ticket in priced_tickets):
             refund_share_minor = sum(
-                ticket_refund_minor(ticket, percent_of(ticket) or 0) for ticket in priced_tickets
+                ticket_refund_minor(ticket, refund_percent(ticket) or 0) for ticket in priced_tickets
             )
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
         fee_minor = price_minor - refund_share_minor

@@ -64,6 +64,7 @@ def apply_return(event: Event, before: Registration, after: Registration, verdic
         after.items = tuple(
             replace(item, active=False) if item.number in numbers else item for item in after.items
         )
+    # The terms apply neither to cancelled times nor to items that are left to the organizer (`unpromised`).
     numbers = _waive_fees_for_cancelled_times(event, before, after, numbers).difference(verdict.unpromised)
     if verdict.by is not ReturnedBy.ORGANIZER:
         _charge_cancellation_fees(event, before, after, numbers, verdict.percents)
@@ -261,6 +262,7 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
     earlier_days = list(takewhile(lambda day: day.key != key, spec.days))
     if all(day.key != key for day in spec.held_days()):
         earlier_days += spec.held_days()  # a day may have taken place after one that was missed
+    # These include the earlier days that were already cancelled with a refund (`day.refund`).
     refunded_days = [day for day in spec.days if day.refund or day not in earlier_days]
     used_numbers = {
         ticket.number
@@ -284,13 +286,15 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers
                 and ticket.number not in missed_addons
             )
-            used_minor = (
+            price_if_used_minor = (
                 ticket.price_minor
                 if ticket.addon
                 else price_excluding_days(spec, after, ticket, refunded_days)
             )
             fees[ticket.number] = (
-                min(used_minor, ticket.price_minor - ticket_refund_minor(ticket, percent)) if is_used else 0
+                min(price_if_used_minor, ticket.price_minor - ticket_refund_minor(ticket, percent))
+                if is_used
+                else 0
             )
     set_fees(after, fees)
 

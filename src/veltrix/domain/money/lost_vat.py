@@ -95,12 +95,13 @@ class VatReconstruction:
     def _read_event(self, after: Event, now_ms: int) -> None:
         """Extend the reconstructed history by a change of the event, and apply corrections to all sales."""
         before, history = self.event, self.event.vat
-        # Edits of a draft enter its history only on request.
-        is_ignored = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
+        # An edit of a draft enters the history only if the organizer asked to keep the VAT of sold tickets.
+        # Without that request, the fact shows the same history as the previous fact.
+        is_plain_draft_edit = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
         records_history = after.vat != VatHistory()
         if self.is_restored:
             history = after.vat
-        elif records_history and not is_ignored:
+        elif records_history and not is_plain_draft_edit:
             keeps_sold = (
                 after.vat.last_change_kept or (after.id, now_ms) in self._survey.unintended_corrections
             )

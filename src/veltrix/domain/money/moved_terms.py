@@ -75,6 +75,8 @@ def rebooked_ticket_terms(
     percent = cancellation_refund_percent(spec, old, now_ms, ticket) or 0
     if percent <= (cancellation_refund_percent(spec, old, now_ms) or 0):
         return None
+    # The deadlines move to the new date only if the ticket's refund is still full, or the old date is
+    # postponed. Otherwise a later date could prolong a refund that has already begun to fall.
     shifts = percent == _FULL_PERCENT or not spec.has_date()
     steps = _carried_steps(spec, old, ticket, target, shifts=shifts)
     steps = [step for step in steps if step.percent <= percent]

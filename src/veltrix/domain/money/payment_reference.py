@@ -30,7 +30,11 @@ _NUMBER_CHARS: Final = (5, 7)  # the longer one for ticket numbers from 6,436,34
 _SCRAMBLE_FACTOR: Final = 1_618_033  # neighbouring numbers get references that look different
 _SHORT_LENGTH, _LONG_LENGTH = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
 _LENGTHS: Final = (_SHORT_LENGTH, _LONG_LENGTH + 1, _LONG_LENGTH)
-"""The lengths to try when parsing, in order. A later holder's reference has one extra character."""
+"""The lengths to try when parsing, in order: 10, 13 and 12.
+
+A later holder's reference has 13 characters. Its first 12 may happen to pass as a first holder's long
+reference, so 13 is tried before 12. Its first 10 never pass (see `_encode`).
+"""
 # Numbers below this are ticket numbers. The others combine a ticket number with a later holder's index.
 _LATER_HOLDER_BASE: Final = _BASE ** _NUMBER_CHARS[-1]
 _HOLDERS_PER_TICKET: Final = 64
@@ -68,12 +72,13 @@ def payers_by_number(registration: Registration) -> dict[int, str]:
     """
     orders = _holder_orders(registration)
     buyers = () if registration.account is UNSET else registration.account.buyers
-    # Holders are numbered from 1. If the first recorded order is not the original buyer's, an unrecorded
-    # transfer came before it, and both people saw the first reference.
-    first_recorded_holder = next(
+    first_recorded_holder_version = next(
         (buyer.holder for buyer in buyers if buyer.order == orders[0]), registration.holder
     )
-    if registration.held_since(first_recorded_holder) != 1:
+    # `held_since` returns the holder version at which a person began, which is 1 for the original buyer.
+    begins_with_original_buyer = registration.held_since(first_recorded_holder_version) == 1
+    if not begins_with_original_buyer:
+        # An unrecorded transfer came before the first recorded order, so two people saw the first reference.
         orders[0] = ""
     return {_reference_number(registration, index): order for index, order in enumerate(orders)}
 
@@ -151,7 +156,10 @@ def _holder_orders(registration: Registration) -> list[str]:
 
 
 def _reference_number(registration: Registration, holder_index: int) -> int:
-    """Return the number that a reference encodes. `holder_index` is 0 for the first holder."""
+    """Return the number that a reference encodes.
+
+    `holder_index` is a position in `_holder_orders`, from 0. It is not a holder version.
+    """
     ticket_number = registration.items[0].number  # tickets come before add-ons
     if not holder_index:
         return ticket_number

@@ -362,6 +362,7 @@ def _first_steps_with_room(
     for group_start in dict.fromkeys(group_starts):
         for step, limiting_pools in steps_of(tickets[group_start]):
             if all(remaining[pool] >= step.admits for pool in limiting_pools):
+                # Repeating the tuple of pool keys takes one seat per person from each pool.
                 remaining.subtract(step.pools * step.admits)
                 chosen[group_start] = step.key
                 break

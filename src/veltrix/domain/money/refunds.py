@@ -111,6 +111,7 @@ def _current_terms_for(
     steps = current_refund_terms(spec, lead_ms or 0)
     for cutoff in spec.refund_cutoffs:
         if since_ms <= cutoff.at_ms:
+            # A step was still running at the move if its deadline is closer to the start than the move was.
             steps = tuple(step for step in steps if spec.planned_start_ms() - step.until_ms < cutoff.left_ms)
     return steps
 

@@ -236,6 +236,7 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
         increase_minor = _scale_discount_change(event, after, ticket, old_price, lost_discount_minor)
         applied_minor = min(remaining_minor, increase_minor)
         if applied_minor > 0:
+            # If the returned value covers only part of the increase, only that share of the discount is lost.
             new_price = replace(
                 old_price,
                 charged_minor=old_price.charged_minor + lost_discount_minor * applied_minor // increase_minor,

@@ -101,7 +101,7 @@ def judge_return(
         elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
     unpromised: set[int] = set()
-    for named in (ticket, *together):
+    for named in (ticket, *together):  # None stands for the whole order
         unpromised |= _unpromised(spec, order, named, by, rules)
     unpromised &= {item.number for item in items}
     return ReturnVerdict(by, items, percents, unpromised, refusal)
@@ -137,8 +137,9 @@ def _unpromised(
     `ticket` is a ticket that is returned, or None if the whole order is returned.
     """
     if by is ReturnedBy.ORGANIZER:
-        # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
         numbers = used_items(order, rules)
+        # If the whole order is cancelled, the organizer also decides about its paid donations. An unpaid
+        # donation simply ends, so that a late payment for it is refunded like that for a ticket.
         if ticket is None:
             numbers |= {part.ticket_number for part in donated_funds(order, rules)}
         return numbers

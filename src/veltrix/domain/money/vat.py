@@ -69,6 +69,7 @@ def _corrected(event: Event, charge: TicketCharge) -> TicketCharge:
     rates = rates_of(type_as_sold(event, ticket_type, charge.rates)) if ticket_type else charge.rates
     if rates == charge.rates:
         return charge
+    # A new price shifts the weights of the rates. That alone is no correction, and leaves the sale as it is.
     if _is_price_change(charge.rates, rates) and charge.ticket_type not in event.vat.corrected:
         return charge
     return replace(charge, rates=rates)

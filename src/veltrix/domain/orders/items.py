@@ -188,6 +188,8 @@ class Ticket(Struct):
 
         Guests also have data of their own, but the contact registered them and may see their tickets.
         """
+        # A guest has a `person` and is the first holder, unless a new code raised `holder` (`claimed`).
+        # A recipient has a higher `holder`, and before rules 4 no `person`.
         return (
             self.payload is not None and (self.person is UNSET or self.holder > 1) and self.claimed is UNSET
         )

@@ -112,6 +112,8 @@ def _reason(
         return APPLICATION_WITHDRAWN
     if body.suspicious:
         return SUSPICIOUS
+    # Check whether the items' days or slots were called off. Newer rules leave out donations, which have
+    # neither, unless only donations are cancelled.
     place_numbers: set[int] = set()
     if context.has(Fix.ONE_NOTICE):
         place_numbers = {item.number for item in verdict.items if not item.donation}

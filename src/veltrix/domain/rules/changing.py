@@ -157,12 +157,12 @@ def _moved_items(context: Context, order: Registration, body: Move) -> dict[int,
     if named and body.slot not in (UNSET, named.slot) and _binds_private_groups(context, order):
         keeping_type += [member.number for member in private_party(context.event.spec, order, named)]
     # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
-    leaders = {ticket.number: ticket.part_of for ticket in order.items if ticket.part_of}
-    leading = [leaders.get(number, number) for number in retyped + keeping_type]
-    further_members = [number for number, leader in leaders.items() if leader in leading]
+    leader_by_member = {ticket.number: ticket.part_of for ticket in order.items if ticket.part_of}
+    leaders_and_singles = [leader_by_member.get(number, number) for number in retyped + keeping_type]
+    further_members = [number for number, leader in leader_by_member.items() if leader in leaders_and_singles]
     return {
-        number: body.ticket_type if leaders.get(number, number) in retyped else None
-        for number in leading + further_members
+        number: body.ticket_type if leader_by_member.get(number, number) in retyped else None
+        for number in leaders_and_singles + further_members
     }
 
 
@@ -278,8 +278,8 @@ def _organizer_only_reason(context: Context, registration: Registration, type_ke
     if registration.visit is not UNSET or pass_terms_of(spec, registration):
         return "a card is for one kind of ticket"
     ticket_type = spec.ticket_type(type_key)
-    is_decided = registration.status is not RegistrationStatus.APPLIED
-    if is_decided and ticket_type is not None and ticket_type.needs_approval:
+    awaits_approval = registration.status is RegistrationStatus.APPLIED
+    if not awaits_approval and ticket_type is not None and ticket_type.needs_approval:
         return f"people apply for category {type_key!r}"
     return None
 

@@ -118,6 +118,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
     if until_ms <= context.now_ms or is_provisional(after) or is_excluded_booking:
         return False
     if after.status is not RegistrationStatus.HELD:
+        # Only add-ons are held. Extend those that are due now and have had no grace period yet.
         after.set_tickets(
             tuple(
                 replace(ticket, addon=replace(ticket.addon, until_ms=until_ms, missed_ms=due_ms))

@@ -309,7 +309,11 @@ def _with_announced_spec(
 
 
 def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tuple[Day, ...]]:
-    """Return the settings with times that cover the open slots, and the new `Moves.unextended`."""
+    """Return the settings with times that cover the open slots, and the new `Moves.unextended`.
+
+    The organizer chose 18:00 as the end, and a slot extends the event to 19:00. The second result remembers
+    18:00, so that the event can shrink back to that time if the slot is removed.
+    """
     event = context.event
     chosen = chosen_periods(event, spec)
     if not spec.series or context.has(Fix.OCCURRENCE_SPANS_SLOTS):
@@ -320,7 +324,8 @@ def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tupl
     # Shortening a running event could end it at once.
     if chosen != periods_of(spec) and not spec.has_begun(context.now_ms):
         shorter = shortened_to_slots(spec, chosen)
-        spec = spec if check_spec(shorter) else shorter
+        faults = check_spec(shorter)
+        spec = spec if faults else shorter
     return spec, tuple(chosen[key] for key, period in periods_of(spec).items() if period != chosen[key])
 
 

@@ -214,7 +214,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
             is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
         draft = _Draft(order, last_document.prefix, last_document.language, rules_version)
-        # A sale is undone if nothing is charged after a reversal, a credit note, or in test mode.
+        # A sale is undone if nothing is charged after a reversal, a credit note, or a test key's payment.
         may_be_undone = fact.reason == PAYMENT_REVERSED or not invoices or after.is_test
         is_sale_undone = may_be_undone and not total_of(charged.lines)
         # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
@@ -280,7 +280,7 @@ def _add_invoice(
     draft: _Draft,
     other_tickets: Collection[int] = (),
     *,
-    is_addition: bool = False,
+    is_addition: bool = False,  # whether the invoice joins the open ones instead of replacing a credited one
 ) -> None:
     """Add an invoice for the order's charges, except those for the tickets of other invoices."""
     spec = event.event.spec

@@ -42,7 +42,7 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
     holder = registration.holder
     if envelope.ticket_number is not None:  # the link of a single ticket
         ticket = active_ticket(registration, envelope.ticket_number)
-        holder = 0 if ticket is None else ticket.holder
+        holder = 0 if ticket is None else ticket.holder  # no link has version 0, so it is refused below
     if (context.by_registrant or envelope.holder is not None) and envelope.holder != holder:
         return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
     if envelope.version is not None and envelope.version != registration.version:

@@ -74,6 +74,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     # An online payment is not forwarded to tickets that its checkout did not include.
     excluded_numbers = excluded_tickets(after, body)
     forwarded_minor = forwardable_minor(context, after, received, excluded_numbers)
+    # A restore lost this payment, and perhaps its invoice, so do not issue a second invoice unasked.
     if body.recovered and after.invoice_wish and not body.test:
         after.invoice_wish = replace(after.invoice_wish, withheld=True)
     after.external_ref = body.reference or after.external_ref
@@ -214,6 +215,7 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     candidates = [
         payment for payment in reversed(books.payments.values()) if body.payment in (UNSET, payment.id)
     ]
+    # False sorts first, so payments with the command's reference come first.
     candidates.sort(key=lambda payment: not body.reference or payment.reference != body.reference)
     # A position is a part of a payment with one use, such as the €20 that pay for ticket 1.
     available = books.refundable()

@@ -51,9 +51,9 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         )
     spec = event.event.spec
     before = event.registrations.get(after.id)
-    if (
-        spec.refund_cutoffs or event.event.moves.rescheduled_ms
-    ) and version >= Fix.TICKET_REFUND_RIGHTS.since:
+    # Tickets that get their place after the event has moved store the refund terms that apply now.
+    has_event_moved = spec.refund_cutoffs or event.event.moves.rescheduled_ms
+    if has_event_moved and version >= Fix.TICKET_REFUND_RIGHTS.since:
         grant_terms(spec, before, after, now_ms)
     if event.exclusive_slots and version >= Fix.PRIVATE_GROUPS.since:
         record_smallest_groups(spec, before, after)

@@ -327,7 +327,9 @@ def _match_failed_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Ref
         if (refund.status, refund.source, refund.reference)
         == (RefundStatus.SENT, MoneySource.PROVIDER, body.reference)
         and 0 < body.amount_minor <= refund.amount_minor
-        and not (body.refund and refund.id.startswith(body.reference))  # that is another sender's id
+        # An id that begins with the payment's reference was assigned by the code that sends online refunds.
+        # If the command names an id too, the two ids are of different refunds.
+        and not (body.refund and refund.id.startswith(body.reference))
     ]
     if body.status is not RefundStatus.FAILED or not candidates:
         return None

@@ -114,7 +114,10 @@ def register(context: Context, body: Register) -> StepResult:
 
 
 def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> StepResult:
-    """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
+    """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket.
+
+    `replaced` are the applications that this order cancels. They do not count towards the person's limits.
+    """
     # A ticket that a multi-visit pass pays for (`visit`), or that is rebooked from another date (`order`),
     # may use any price step, such as early bird or regular, that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
@@ -217,6 +220,7 @@ def _is_subject_to_selection(context: Context, body: Register) -> bool:
 
 def _must_apply(context: Context, body: Register) -> bool:
     spec = context.event.spec
+    # Earlier rules (`counts_donations`) also require approval of an order that has only donations.
     needs_approval = spec.needs_approval_for(body.ticket_types) or (
         spec.needs_approval and context.counts_donations
     )

@@ -97,10 +97,10 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     if any(ticket.checked_in_ms is not None for ticket in tickets):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
     to_another_person = body.person != registration.person
-    if body.ticket_number is not None and not (
-        to_another_person and splits_off(registration, body.ticket_number)
-    ):
-        return _change_attendee(context, body, registration, tickets[0])
+    if body.ticket_number is not None:
+        leaves_registration = to_another_person and splits_off(registration, body.ticket_number)
+        if not leaves_registration:
+            return _change_attendee(context, body, registration, tickets[0])
     if to_another_person and (
         refusal := person_limit_refusal(context, body.person, context.count_tickets(tickets))
     ):
@@ -115,10 +115,12 @@ def transfer(context: Context, body: Transfer) -> StepResult:
 def splits_off(registration: Registration, number: int) -> bool:
     """Whether this ticket becomes a registration of its own when another person gets it."""
     ticket = registration.find_item(number)
-    is_in_group = (
-        ticket is not None and max(len(registration.group_of(ticket)), len(registration.party_of(ticket))) > 1
-    )
-    return registration.status in SEATED and not is_in_group
+    if ticket is not None:
+        is_part_of_group_ticket = len(registration.group_of(ticket)) > 1
+        comes_with_others = len(registration.party_of(ticket)) > 1  # as in a shared private slot
+        if is_part_of_group_ticket or comes_with_others:
+            return False
+    return registration.status in SEATED
 
 
 def may_transfer(spec: EventSpec, registration: Registration, ticket_number: int | None) -> bool:

@@ -124,13 +124,13 @@ class Occupancy:
                     chosen.update(zip(unseated, at_table, strict=False))
                     break
                 if neighbours and (beside := self._adjacent_run(free_by_row, neighbours, len(unseated))):
-                    anchor = beside
+                    run = beside
                 else:
-                    anchor, max_size = self._next_part(pool, free_by_row, len(unseated), max_size, anchor)
-                # `anchor` is now the chosen run, so the rest of the batch is seated near it.
-                free_by_row[anchor.row] &= ~anchor.mask
-                cells = self.hall.rows[anchor.row].cells[anchor.start : anchor.start + anchor.size]
+                    run, max_size = self._next_part(pool, free_by_row, len(unseated), max_size, anchor)
+                free_by_row[run.row] &= ~run.mask
+                cells = self.hall.rows[run.row].cells[run.start : run.start + run.size]
                 chosen.update({unseated.pop(0): seat.key for seat in cells if seat})
+                anchor = run  # the rest of the batch is seated near these seats
         return [chosen[index] for index in range(len(pools))]
 
     def _at_one_table(self, free: dict[int, int], size: int, anchor: _Run | None) -> list[str]:

@@ -44,9 +44,11 @@ def too_small_rest(spec: EventSpec, order: Registration, returned: Sequence[Tick
     """Return the refusal's detail if a return would leave too few people in a private slot, or else ""."""
     numbers = {item.number for item in returned}
     for slot, party in _parties(spec, order):
+        # A minimum that was raised after the purchase (`smallest_group`) does not bind the buyer.
         minimum = min(slot.row.min_people, *(ticket.smallest_group or 1 for ticket in party))
         staying = sum(ticket.number not in numbers for ticket in party)
-        if 0 < staying < min(minimum, len(party)) and not slot.is_closed:
+        is_partial_return = 0 < staying < len(party)
+        if is_partial_return and staying < minimum and not slot.is_closed:
             return f"slot {slot.key!r} needs {minimum} people; return all of its tickets together"
     return ""
 

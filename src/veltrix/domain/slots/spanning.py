@@ -104,6 +104,8 @@ def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
     # Cancelling a slot is no correction of the slots' times.
     if follows_slots and _cancelled_count(spec) <= _cancelled_count(event.spec):
         return _span_of_slots(spec) or new
+    # `unextended` holds the organizer's own times of the periods that slots have extended. Those times
+    # still apply to each period that `spec` leaves unchanged.
     return new | {day.key: day for day in event.moves.unextended if old.get(day.key) == new.get(day.key)}
 
 
@@ -128,6 +130,7 @@ def _is_same_date(first_local: str, second_local: str) -> bool:
 
 
 def _cancelled_count(spec: EventSpec) -> int:
+    """Count the closed slots, except those that a correction of their row's times left over (`surplus`)."""
     return sum(len(row.closed) - len(row.surplus) for row in spec.slot_rows)
 
 

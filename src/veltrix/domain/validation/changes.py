@@ -23,8 +23,8 @@ def newly_limited_types(event: Event, new: EventSpec) -> list[str]:
         old_type.key
         for old_type in event.spec.ticket_types
         if (new_type := new.ticket_type(old_type.key))
-        and old_pools.intersection(new_type.pools) == set(old_type.pools)
-        and set(new_type.pools) != set(old_type.pools)
+        and old_pools.intersection(new_type.pools) == set(old_type.pools)  # the same existing pools
+        and set(new_type.pools) != set(old_type.pools)  # and at least one newly created pool
     ]
 
 

@@ -11,8 +11,9 @@ from veltrix.domain.events.faults import Fault
 def check_admits(spec: EventSpec) -> Iterator[Fault]:
     """Yield the faults in `admits`, the number of people that one ticket of each type admits.
 
-    Consecutive price steps must agree, and add-ons and passes admit exactly one person. A donation cannot
-    have pools, days, slots, questions or add-ons.
+    Price steps are ticket types that go on sale one `after` another, such as early bird and regular. They
+    must admit equally many people. Add-ons and passes admit exactly one person. A donation admits nobody,
+    and cannot have pools, days, slots, questions or add-ons.
     """
     max_people = min(spec.tickets_per_registration, spec.tickets_per_person or spec.tickets_per_registration)
     types_needing_attendee = spec.timed_ticket_types.union(

@@ -450,7 +450,7 @@ class DoorAccess:
     async def _refresh_device_expiry(self, device: Record[DoorDevice]) -> None:
         """Update the device's expiry, in memory only, to the current expiry of its link."""
         if device.value.link and (link := await self.links.get(device.document.organizer, device.value.link)):
-            await self._unexpired_links([link])
+            await self._unexpired_links([link])  # called only to update `link.value.until_ms`
             device.value.until_ms = link.value.until_ms
 
     async def links_following_event(self, event: Event) -> list[Record[DoorLink]]:

@@ -116,6 +116,8 @@ class DoorRefundOperations:
         # Require a payment at the door, even if fees will use it up. A retry may find that money gone.
         was_paid_at_door = bool(amounts_if_returned(ReturnedBy.ORGANIZER) or already_refunded)
         verdict = judge_return(event.spec, registration, ticket, now_ms, ReturnedBy.BOX_OFFICE)
+        # A ticket that may not be returned is refused, unless it needs no cancelling and door money for it
+        # is already refundable or refunded.
         if verdict.refusal and (needs_cancelling or not was_paid_at_door):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         if not (was_paid_at_door or await self._cancelled_without_refund(commands, ticket_numbers)):

@@ -72,6 +72,7 @@ def draw_proof(event: Event, now_ms: int, beacon_public_key: str) -> DrawProof:
     if progress:
         proof.closed_at = rfc3339(progress.closed_ms)
         proof.entries, proof.list_hash = progress.entries, progress.list_hash
+        # The deciding round is final only once a relay server of the beacon has reported its latest round.
         proof.round = None if progress.awaits_relay else progress.round
         proof.latest_round, proof.results_hash = progress.latest_round or None, progress.results_hash or None
         proof.round_fixed_at = rfc3339(progress.round_fixed_ms) if progress.round_fixed_ms else None

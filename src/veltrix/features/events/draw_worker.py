@@ -204,9 +204,12 @@ class DrawWorker:
     async def _wait_until_loaded(self, event: Event) -> None:
         """Wait until closing a large draw would not make its partition wait for the entries to load."""
         view = await self._queries.event(event.id)
-        command = view and readiness_command_id(event, view.counters.listed_entries, self._clock.now_ms())
+        # The decision under this id shows that the entries are loaded. A small draw has no such id.
+        readiness_id = view and readiness_command_id(
+            event, view.counters.listed_entries, self._clock.now_ms()
+        )
         for _ in range(DRAW_LOAD_CHECKS):
-            if not command or await self._queries.decision(command):
+            if not readiness_id or await self._queries.decision(readiness_id):
                 return
             await asyncio.sleep(limits.DRAW_RETRY_S)
 

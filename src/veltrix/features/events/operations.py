@@ -409,16 +409,14 @@ class EventOperations:
         *,
         increments_form_version: bool,
     ) -> ChangeEvent:
-        """Return the command for a merge patch. Raises `Problem`.
-
-        With `increments_form_version`, a change of the form automatically increases its version.
-        """
+        """Return the command for a merge patch. Raises `Problem` if the patched event is invalid."""
         event = view.event
         merged_body = convert_body(merge_patch(editable_fields(event), patch), EventIn)
         spec, faults = parse_event_spec(merged_body, cached_event.hashes, event.spec)
         if increments_form_version and spec.form != event.spec.form:
             spec = replace(spec, form=replace(spec.form, version=spec.form.version + 1))
         old_series = event.spec.series
+        # A new start ends a postponement. `remainder` omits the days that took place before the postponement.
         keeps_start = spec.remainder().starts_local == event.spec.remainder().starts_local
         spec = replace(
             spec,
@@ -430,10 +428,10 @@ class EventOperations:
         )
         published = event.status is not EventStatus.DRAFT
         unordered, before_seq = await self._unordered_types(view, spec) if published else ([], UNSET)
-        change_faults = partial(check_change, event.spec, published=published, unordered=unordered)
-        if published and not faults and "full_refund_until" not in patch and not change_faults(spec):
+        faults_of_change = partial(check_change, event.spec, published=published, unordered=unordered)
+        if published and not faults and "full_refund_until" not in patch and not faults_of_change(spec):
             spec = await self._with_full_refund(view, spec)
-        faults += faults_in_body(change_faults(spec), merged_body)
+        faults += faults_in_body(faults_of_change(spec), merged_body)
         if (sold_day_faults := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
             faults += faults_in_body(sold_day_faults, merged_body)
         if event.draw is not None or view.counters.has_entries:
@@ -443,6 +441,7 @@ class EventOperations:
             faults = await self._taken_seat_faults(view, spec, merged_body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         faults += await self._unknown_list_faults(event.organizer, spec, known=event.spec.membership_lists)
+        # Team members, unlike API keys, may not newly combine settings that do not work together.
         if not faults and request.organizer_key.is_member:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]
         if faults:

@@ -152,6 +152,7 @@ def _read_table(lines: Sequence[str], matcher: HeadingMatcher) -> Iterator[Paste
             (cell.strip() for cell in compress(row, extra_address_columns) if "@" in cell), ""
         )
         name = full_name(*(cells.get(field, "") for field in ("name", "first", "last")))
+        # A row whose cells do not fit the headings, or that has no address, is read as a line of free text.
         is_aligned = "@" in address or ("email" in fields and len(row) == len(heading))
         if not is_aligned or "@" not in "".join(row) or ("@" in name and not same_email(name, address)):
             yield from read_line(separator.join(row))

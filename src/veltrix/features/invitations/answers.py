@@ -69,9 +69,7 @@ class OpenedInvitation(NamedTuple):
 def answer_of(invitation: Invitation, guests: GuestList) -> InvitationAnswer:
     if registration_of(invitation, guests) is not None:
         return InvitationAnswer.YES
-    cancelled_ms = guests.cancelled_ms
-    last_ms = max(cancelled_ms.get(invitation.person, 0), cancelled_ms.get(str(invitation.number), 0))
-    has_cancelled = last_ms >= invitation.invited_ms
+    has_cancelled = _happened_since_invited(invitation, guests.cancelled_ms)
     return InvitationAnswer.NO if invitation.declined_ms or has_cancelled else InvitationAnswer.NONE
 
 
@@ -81,10 +79,14 @@ def registration_of(invitation: Invitation, guests: GuestList) -> str | None:
 
 def has_expired(invitation: Invitation, guests: GuestList) -> bool:
     """Whether the invitation is unanswered because its reservation expired."""
-    last_ms = max(
-        guests.expired_ms.get(invitation.person, 0), guests.expired_ms.get(str(invitation.number), 0)
-    )
-    return last_ms >= invitation.invited_ms and answer_of(invitation, guests) is InvitationAnswer.NONE
+    had_expiry = _happened_since_invited(invitation, guests.expired_ms)
+    return had_expiry and answer_of(invitation, guests) is InvitationAnswer.NONE
+
+
+def _happened_since_invited(invitation: Invitation, times_ms: Mapping[str, int]) -> bool:
+    """Whether `times_ms` has a time since the invitation, under the invitee's address hash or its number."""
+    last_ms = max(times_ms.get(invitation.person, 0), times_ms.get(str(invitation.number), 0))
+    return last_ms >= invitation.invited_ms
 
 
 def may_remind(invitation: Invitation, delivery: InvitationDelivery, now_ms: int) -> bool:

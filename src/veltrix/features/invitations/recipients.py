@@ -99,6 +99,7 @@ class RecipientSelector:
         event = cached_event.event
         recipients = Recipients()
         registered = (await self._answers.guest_list(event.id)).active
+        # Why a further candidate with this mailbox is skipped: it was invited before, or is already listed.
         skip_reasons: dict[str, LeftOutReason] = {}
         async for block in self._store.blocks(event.organizer, event.id):
             skip_reasons |= {

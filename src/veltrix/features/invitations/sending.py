@@ -193,6 +193,7 @@ class InvitationSender:
                     invitation.sent_ms and (await self._unseen_change(event, invitation)).headline
                 )
             else:
+                # An invitation that was never sent has `sent_ms` 0, so this also selects the first mails.
                 needs_mail = invitation.sent_ms <= params.remind_before_ms and may_remind(
                     invitation, deliveries[invitation.number], now_ms
                 )
@@ -271,7 +272,7 @@ class InvitationSender:
                 if is_change or not invitation.sent_ms:
                     invitation.event_version = event.version
                 if is_change or event.status is EventStatus.CANCELLED:
-                    continue
+                    continue  # such news counts as neither the first mail nor a reminder
                 if invitation.sent_ms:
                     invitation.reminders, invitation.reminded_ms = invitation.reminders + 1, now_ms
                 else:

@@ -85,6 +85,8 @@ class SourceLoader:
         rows: dict[str, list[JournalRow]] = {}
         documents: list[ReportDocument] = []
         unfollowed_orders = set[str]()
+        # Read the relevant events first. Each further round reads the other events that have rows or invoices
+        # of a needed order. An order is "unfollowed" until those events have been looked up.
         while unread_events:
             events |= await load_events(self._ports.queries, unread_events)
             for event in sorted(unread_events):
@@ -123,7 +125,10 @@ class SourceLoader:
         """
         events = {event for event, _ in await self._journal.totals(MonthFilter(organizer)) if event}
         # The journal has no open amount for the prices that a cancelled event owes.
-        events.update((await self._orders.events_needing_attention(organizer))[0])
+        needing_attention, _ = await self._orders.events_needing_attention(organizer)
+        events.update(needing_attention)
+        # Start from the events that the last earlier closing listed, which are the keys of its `titles`.
+        # Closings of release 0.9.0 or earlier (not `is_itemized`) are not used for that.
         if earlier_closed_months := [
             name for name, closing in closed.closings.items() if name < month and closing.is_itemized
         ]:

@@ -86,7 +86,8 @@ class CancelledEvents:
             await self._records.remove(record.document.organizer, record.id)
             return
         cached_event = await self._event_cache.latest(record.id)
-        if record.value.arrival < 0:
+        is_first_page = record.value.arrival < 0
+        if is_first_page:
             record.value.has_journal = await self._gateway.has_journal(cached_event.partition)
         page = await queries.registrations(Filter(record.id), record.value.arrival, limits.JOB_CHUNK)
         unpaid = [

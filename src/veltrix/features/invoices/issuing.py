@@ -205,6 +205,7 @@ class InvoiceService:
         language of the current invoice, or else the buyer's preferred language.
         """
         is_sample = await self.uses_test_money(access)
+        # A buyer gets a sample only if the order was paid with a payment provider's test key (`is_test`).
         may_get_sample = access.link is None or access.registration.is_test
         if is_sample and (not may_get_sample or bill is None or not bill.accepts_sample_invoice):
             raise Problem("practice_invoice")

@@ -142,12 +142,14 @@ class _InvoicedOrder:
         """
         valid = self.valid_invoices()
         open_minor = self.open_minor()
+        # The other valid invoices are of orders that ticket transfers created (`_invoiced_orders`).
         own = [document for document in valid if document.order == order_id]
         if not any(document.invoice.separate for document in own):
             if not valid and not open_minor:
                 return []
             candidates = own or valid or self.invoices()
             return [(candidates[-1], open_minor)]
+        # Fill what each invoice asked for first, and only then what was already paid when it was issued.
         asked = [(document.key, owed_minor(document.invoice)) for document in reversed(own)]
         prepaid = [(document.key, document.invoice.paid_minor) for document in reversed(own)]
         unpaid = list(take_in_order(open_minor, asked + prepaid))
@@ -355,6 +357,7 @@ class MonthlyReport:
                 self.sales.append(ListedSale(fact_row, day, sale))
                 self._sums[fact_row.currency, "overpaid"] -= sale.amount_minor
         elif month < order.first_month and self._month_of(fact_row, order.first_month) == self.month:
+            # An earlier month listed this sale without an invoice, and the first invoice counts now.
             self._uninvoiced_sales[fact_row.currency, sale.tax_bp] -= sale.amount_minor
             reversal = sale._replace(amount_minor=-sale.amount_minor)
             self.sales.append(ListedSale(fact_row, order.documents[0].invoice.date, reversal))
@@ -471,7 +474,10 @@ def _sign(increases: bool, decreases: bool) -> int:
 
 
 def _cancelled_by(month: str, events: Iterable[Event]) -> dict[str, frozenset[str]]:
-    """Return `Closing.cancelled_events`. A cancelled event's `changed_ms` is the time of its cancellation."""
+    """Map each event that was cancelled by the end of the month to the keys of its donation types.
+
+    A cancelled event's `changed_ms` is the time of its cancellation.
+    """
     return {
         event.id: frozenset(kind.key for kind in event.spec.ticket_types if not kind.admits)
         for event in events

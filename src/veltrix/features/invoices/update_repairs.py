@@ -79,6 +79,8 @@ class UpdateRepair:
         await self._queries.sync_reads()  # a former database primary may lack the newest facts
         versions = {head.rules_version for head in await self._queries.heads()}
         with suppress(_LeaseLost):
-            if self._since - 1 not in versions:  # a lagging partition requests the repair later
+            # A partition that still has the faulty release's rules requests the repair again once it updates.
+            faulty_version = self._since - 1
+            if faulty_version not in versions:
                 await self._repair(pause)
             await self._requests.change(record, record.value, due_ms=_NEVER)

@@ -102,6 +102,7 @@ class VatRepair:
         events: dict[str, VatReconstruction] = {}
         seqs = dict.fromkeys(map(partition_of, survey.affected_events), 0)
         while True:
+            # The VAT rates with which orders were moved away to other dates, as known before this round.
             departures = dict(survey.departures)
             async for numbered in self._new_facts(seqs, pause):
                 fact = numbered.fact

@@ -246,13 +246,15 @@ class MessageSender:
             return Step.DONE
         if record.value.body.earlier and _is_cancelled_since(record.value, event):
             return await self._finish(record, "cancelled")
-        waits_for_earlier_message, changed_ms = False, 0
+        waits_for_earlier_message, held_back_change_ms = False, 0
         if barrier:
-            waits_for_earlier_message, changed_ms = await self._check_barriers(context.organizer, barrier)
+            waits_for_earlier_message, held_back_change_ms = await self._check_barriers(
+                context.organizer, barrier
+            )
         if waits_for_earlier_message:
             wait_ms = _PAUSE_MS
         else:
-            wait_ms = await self._backlog_wait_ms(context, is_awaited=changed_ms > 0)
+            wait_ms = await self._backlog_wait_ms(context, is_awaited=held_back_change_ms > 0)
         if wait_ms:
             # Count the registrations early, so that the API can report them as waiting.
             if not (context.job.total or record.value.body.earlier):
@@ -263,7 +265,7 @@ class MessageSender:
             return await self._send_past_attendee_batch(context, record, event)
         # A person's mails leave in the order of their creation times. These must precede the event's change,
         # even one that is not visible yet, but be recent enough not to count as overdue.
-        backdated_ms = (changed_ms or self._ports.clock.now_ms()) - MESSAGE_BACKDATING_MS
+        backdated_ms = (held_back_change_ms or self._ports.clock.now_ms()) - MESSAGE_BACKDATING_MS
         sent_ms = barrier.sent_ms if barrier else record.value.began_ms
         return await self._send_batch(context, record, event, max(sent_ms, backdated_ms))
 

@@ -43,7 +43,9 @@ class AliasChoice:
                 raise invalid_body(FieldFault("/alias", "many_entries", counts))
             if await self._is_organizer(alias):
                 raise invalid_body(FieldFault("/alias", "short_address_taken"))
-        return tuple(dict.fromkeys([alias, *filter(None, earlier)]))
+        other_aliases = (name for name in earlier if name)
+        # `dict.fromkeys` drops the duplicate if an earlier alias is chosen again.
+        return tuple(dict.fromkeys([alias, *other_aliases]))
 
     async def _is_organizer(self, name: str) -> bool:
         """Whether the name is reserved, or an organizer has data under it.

@@ -33,6 +33,7 @@ class ApiKeyOut(msgspec.Struct):
     label: str
     created_at: str
     created_by: str | UnsetType = UNSET
+    # The ids of the owners whose sign-in links led to the session in which the key was created.
     sponsors: tuple[str, ...] | UnsetType = UNSET
 
 

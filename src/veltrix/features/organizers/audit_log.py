@@ -84,6 +84,7 @@ class AuditLogOperations:
         The scan is limited, so a filtered page may be short without being the last.
         """
         limit = page_size(query)
+        # A cursor is valid only for the organizer and the filters that it was made for.
         cursor_scope = repr([organizer, *(query.get(name, "") for name in _FILTERS)])[:200]
         before = parse_time_cursor(query, "audit", cursor_scope)
         await self._audit_log.flush()  # flush this process's buffered entries
@@ -106,7 +107,9 @@ class AuditLogOperations:
         """
         records: list[Record[AuditLogRecord]] = []
         last_scanned: Record[AuditLogRecord] | None = None
-        filters_in_memory = "by" in query or "operation" in query or key.events
+        is_key_limited_to_events = bool(key.events)
+        # The store cannot apply these filters, so full pages are read and filtered here.
+        filters_in_memory = "by" in query or "operation" in query or is_key_limited_to_events
         size = limits.PAGE_MAX_ROWS if filters_in_memory else limit
         for _ in range(_AUDIT_SCANNED_MAX // limits.PAGE_MAX_ROWS):
             page = await self._audit_log.records.page(

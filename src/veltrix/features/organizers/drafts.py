@@ -116,14 +116,15 @@ class DraftOperations:
         expires_ms = now_ms + limits.DRAFT_DAYS * limits.DAY_MS
         record = self._records.new(organizer, draft_id, body, now_ms, expires_ms=expires_ms)
         (added,) = await self._records.add(record)
-        while not added:
+        if added:
+            return _draft_out(record)
+        while True:  # replace the existing draft, and repeat after a concurrent change
             existing = await self._records.get(organizer, draft_id)
             if existing is None:  # it was deleted meanwhile, because the event was created
-                break
+                return _draft_out(record)
             changed = await self._records.change(existing, body, expires_ms=expires_ms)
             if changed is not None:
                 return _draft_out(changed)
-        return _draft_out(record)
 
     @Operation(
         "DELETE",

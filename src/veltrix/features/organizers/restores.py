@@ -40,7 +40,9 @@ class RestoreOut(msgspec.Struct):
     paused_sales: list[str]
     paused_draws: list[str]
     acknowledged: bool
+    # The ids of the suspended access, such as API keys and webhook endpoints, that awaits confirmation.
     suspended: list[str] = []
+    # Whether erasures, unsubscriptions or withdrawals of consent since the backup were not repeated.
     privacy_requests_lost: bool = False
 
 
@@ -52,6 +54,7 @@ class RestoreDecision(msgspec.Struct, forbid_unknown_fields=True):
     keep_closed: _Ids = []
     run_draws: _Ids = []
     acknowledge: bool = False
+    # The ids from `RestoreOut.suspended` whose suspension is to be lifted.
     confirm: _Ids = []
 
 
@@ -87,6 +90,7 @@ class PauseOperations:
             format_timestamp(restore.restored_ms),
             paused[Pause.SALES],
             paused[Pause.DRAW],
+            # A restore stays announced until the organizer acknowledges it.
             acknowledged=not await self.restores.is_announced(key.organizer),
             suspended=await self.suspensions.ids(key.organizer) if has_scope(key, Scope.ADMIN) else [],
             privacy_requests_lost=restore.privacy_requests_lost,

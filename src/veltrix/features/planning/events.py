@@ -25,6 +25,7 @@ def situation_of(view: EventView, people: int) -> Situation:
     free_by_pool = {pool.key: pool.free for pool in view.pools}
     seats = 0
     # Ticket types share pools of seats, so subtract each type's seats to count them only once.
+    # Types with fewer pools go first, because each of their seats uses up less capacity.
     for ticket_type in sorted(ticket_types, key=lambda ticket_type: len(ticket_type.pools)):
         available = max(0, min((free_by_pool[pool] for pool in ticket_type.pools), default=0))
         seats += available

@@ -277,6 +277,7 @@ class _Backlog:
 
     def _allowed_ms(self, ahead: int) -> int:
         """Return how long after the first mail the quota allows one that has `ahead` mails before it."""
+        # The quota is unused at the start: no earlier mails were sent, and the time is 0.
         return self._budget.due_ms((), Priority.TICKET, 0, ahead)
 
     def work(self, used: Load, tick_s: float) -> None:
@@ -322,8 +323,10 @@ class _Run:
         self._start_s = self._rush_duration_s = 0.0
         self._queue = _Queue()
         self._typing: deque[tuple[float, Group]] = deque()  # each with the time at which it sends its order
+        # Seats are counted in orders: how many more people can get tickets.
         self._free_orders = situation.seats / situation.seats_per_order
         self._free_waitlist = float(situation.waitlist)
+        # `_polling` counts the people in the form whose poll for free seats is queued.
         self._arrived = self._people_in_form = self._polling = 0.0
         # Estimate the duration generously, to choose a tick length that keeps the number of ticks bounded.
         serving_s = situation.people * sum(max(load.values()) for load in self._loads.values())
@@ -458,6 +461,7 @@ class _Run:
             if request is Request.REFUSED_ORDER:
                 self._people_in_form -= people
             self._record_answer(group, now_s)
+            # Those who have already reloaded once all reload again.
             reloading_people = people if request is Request.SOLD_OUT_RELOAD else people * reloads
             self._queue_request(Request.LAST_RELOAD, reloading_people, due_s)
 

@@ -415,6 +415,7 @@ class RegistrationOperations:
             cleaned_email(contact.email),
             tag_of(contact.locale or "") or locale,
             answers=body.answers,
+            # Whether the contact makes this transfer, rather than an attendee or the organizer.
             of_contact=access.link is not None and access.ticket_number is None and access.as_contact,
         )
         write_metadata(person, body.metadata, request.actor)
@@ -510,7 +511,7 @@ class RegistrationOperations:
         view.missing_answers = [
             MissingAnswer(question.key, number)
             for question, number in missing_answers(event, registration, decrypted, now_ms)
-            # An attendee with their own data answers for their ticket, and the contact for everything else.
+            # An attendee with their own data answers for their ticket; the contact (None) for all the rest.
             if access.link is None
             or access.ticket_number == (number if number in decrypted.tickets else None)
         ] or UNSET
@@ -672,6 +673,7 @@ class RegistrationOperations:
         if link and is_genuine_but_missing and not await self._is_gone(link.registration):
             raise Problem("unavailable").retry_after(1)
         if link is None or registration is None:
+            # A genuine link whose registration was not deleted belongs to one that a restore has lost.
             is_lost = (
                 link
                 and is_genuine_but_missing
@@ -679,6 +681,7 @@ class RegistrationOperations:
             )
             raise Problem("unknown_registration", params={"is_lost": is_lost})
         holder_version = registration.holder
+        # If the link is not the current holder's, check whether it was signed for an earlier holder.
         if not self._links.signer.verify_link(link, holder_version):
             proof = self._links.verify_link(link, earlier_versions(holder_version, registration.holder_skips))
             if proof is None or not former:

@@ -37,6 +37,7 @@ class BouncedMail:
             if not delivery.notice.to_endpoint:
                 recipients.setdefault(delivery.notice.registration, set()).add(delivery.notice.recipient)
         view = await self._queries.event(event) if recipients else None
+        # `event.draw` is set when the draw starts.
         draw_is_open = view is not None and view.event.has_pending_draw and view.event.draw is None
         statuses = ACTIVE | {RegistrationStatus.UNVERIFIED} if draw_is_open else ACTIVE
         bounced = set()

@@ -79,6 +79,7 @@ def _companions(order: Registration, contact: Person) -> dict[str, tuple[str, st
 
     The first ticket without a name is the contact's. Further ones are known only within their booking.
     """
+    # Each value is (identity, e-mail address). The empty position is that of the registration's own answers.
     companions: dict[str, tuple[str, str | None]] = {"": (_THEMSELVES, None)}
     attendees = dict(enumerate(contact.attendees))
     unnamed = 0

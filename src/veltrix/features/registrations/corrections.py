@@ -223,6 +223,7 @@ class CorrectionOperations:
         if body.id:
             shown = (await self._registrations.view(access)).registration
             changes = _differences(body, shown)
+            # The client's copy is outdated, and must not restore a consent that was withdrawn since.
             if request.sent_version not in (None, shown.version):
                 _keep_withdrawals(changes, shown)
         command = await self.build_command(changes, access, request_identity)
@@ -367,6 +368,8 @@ class CorrectionOperations:
             access.ticket_number is None and form_version != access.registration.payload.form_version
         )
         difference: DataDifference | UnsetType = UNSET
+        # If the person's own details are unchanged, the change is private (only metadata or the form
+        # version), or there is no change at all.
         if can_compare and _own_details(old) == _own_details(new):
             new = msgspec.structs.replace(old, metadata=new.metadata, metadata_authors=new.metadata_authors)
             if old != new or has_other_form:

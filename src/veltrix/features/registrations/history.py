@@ -186,6 +186,7 @@ class History(msgspec.Struct):
 
     items: list[HistoryEntry]
     next_cursor: str | None = None
+    # For a transferred ticket that was paid outside Veltrix, the registration of its first buyer.
     bought_with: str | UnsetType = UNSET
 
 
@@ -258,6 +259,7 @@ class HistoryOperations:
     async def _find_giver(self, registration: Registration) -> Registration | None:
         """Return the registration from which this one was split off by a transfer."""
         facts = await facts_about(self._queries, registration)
+        # The registration's earliest known state names its first holder, who received the ticket.
         earliest = next((each.fact.previous for each in facts if each.fact.previous), registration)
         async for decision, numbered in history_of(self._queries, registration.event, earliest.person):
             # The transfer's subject is the new registration, while its fact is about the giver's.

@@ -138,7 +138,7 @@ class People:
             try:
                 await self.refresh()
             except PortError:
-                await self.close()
+                await self.close()  # drop the whole index, which may still have erased data
 
 
 def _among(query: PeopleQuery, ids: frozenset[str]) -> PeopleQuery:

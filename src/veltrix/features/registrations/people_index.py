@@ -233,6 +233,7 @@ class PeopleIndex:
         was_cancelled = index.event is not None and index.event.status is EventStatus.CANCELLED
         index.event = event
         if event.status is EventStatus.CANCELLED and not was_cancelled:
+            # The sales figures depend on whether the event is cancelled, so count everything again.
             index.report = ReportTotals()
             for entry in index.entries.values():
                 index.count(entry.registration, entry.report_answers)
@@ -305,7 +306,8 @@ class PeopleIndex:
             version for version, status in status_by_version.items() if status is RegistrationStatus.CANCELLED
         ]
         last_active_version = min(cancelled_versions, default=registration.version) - 1
-        return status_by_version.get(last_active_version) in ACTIVE - SEATED
+        statuses_without_seat = ACTIVE - SEATED  # such as waitlisted
+        return status_by_version.get(last_active_version) in statuses_without_seat
 
 
 def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:

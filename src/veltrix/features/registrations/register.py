@@ -109,6 +109,7 @@ def validate_registration(
     # decider checks whether the version is still accepted.
     if (has_answers or form.questions) and version == form.version:
         # A question can depend on a ticket's type and add-ons. A donation has no attendee to ask.
+        # `all_addons` returns (key, slot) pairs, of which `dict` yields each key once.
         ticket_types = [
             () if spec.is_donation(ticket.ticket_type) else (ticket.ticket_type, *dict(ticket.all_addons()))
             for ticket in body.tickets
@@ -460,9 +461,8 @@ class RegisterHandler:
         """
         event = cached_event.event
         if not event.spec.are_donations(ticket.ticket_type for ticket in body.tickets):
-            await self._check_sold_separately(
-                event, public=source is Source.PUBLIC and dates == 1 and not incomplete
-            )
+            is_single_public_order = source is Source.PUBLIC and dates == 1 and not incomplete
+            await self._check_sold_separately(event, public=is_single_public_order)
         canonical_body, code = canonical_json(body), body.access_code
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
         form, email, form_version = self._validate(event, body, source, incomplete)

@@ -120,6 +120,7 @@ class ReportTotals:
             elif state == _WAITING:
                 sales.waiting += times
             elif state == _CANCELLED:
+                # `returned` counts every member of a group ticket, and `cancelled` only its first member.
                 sales.returned += times
                 sales.cancelled += times * (not item.part_of)
             if state is not None and state != _CANCELLED and not item.donation:

@@ -55,9 +55,12 @@ class TicketSales(People):
     amount_minor: int
     tax_minor: int
     sales_minor: int
+    # The tax in `sales_minor`, which is what the books have: sales, reservations and the unrefunded prices of
+    # a cancelled event.
     sales_tax_minor: int
-    cancelled: int
+    cancelled: int  # like `returned`, but a group ticket counts once
     figures: FiguresOut
+    # The tax in `figures.sales_minor`, which counts only the sales.
     figures_tax_minor: int
 
 
@@ -192,7 +195,8 @@ def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSa
     """Return the sales as buyers see the products.
 
     Each slot row of an add-on, such as one workshop, has a line of its own. Price steps with the same title
-    share one line.
+    share one line. A price step is a ticket type that follows another one (`after`), as "Regular" follows
+    "Early bird".
     """
     spec = event.spec
     fmt = Formatter(language, spec.planned_start_ms())

@@ -181,7 +181,8 @@ class SummaryOperations:
             for key in (ticket_type.key for ticket_type in ticket_types)
         ]
         payments = None
-        if counts["payments"] or counts["money"].keys() & {"priced", "withdrawn"}:
+        has_prices_or_chargebacks = "priced" in counts["money"] or "withdrawn" in counts["money"]
+        if counts["payments"] or has_prices_or_chargebacks:
             payments = _payment_totals(ticket_types[0].currency, counts)
         hours = [
             HourTotal(format_timestamp(int(hour) * HOUR_MS), count, counts["ticket_hours"].get(hour, 0))

@@ -35,6 +35,7 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
         is_uninvited = registration.source is Source.PUBLIC and registration.invitation is UNSET
         if origin is not UNSET and origin.verified:
             verified[origin.network].add(origin.mailbox)
+        # An order without a recorded origin counts only if it came from the public, without an invitation.
         if mailbox and (origin is not UNSET or is_uninvited) and is_releasable(registration):
             by_mailbox[mailbox].append(registration)
     ticket_threshold = paid_capacity(spec) * limits.SUSPICIOUS_PERCENT / 100

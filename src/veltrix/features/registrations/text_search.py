@@ -188,9 +188,8 @@ class TextSearch:
             cached[event] = self._events[event] = entry
         read_ms = self._ports.clock.now_ms() - _SEARCH_NOTES_REREAD_MS
         since_ms = min((entry.notes_read_ms for entry in cached.values()), default=0)
-        async for page in self._notes.changes_since(
-            organizer, events[0] if len(events) == 1 else "", since_ms
-        ):
+        event_filter = events[0] if len(events) == 1 else ""  # empty: all of the organizer's events
+        async for page in self._notes.changes_since(organizer, event_filter, since_ms):
             for change in page:
                 read_ms = max(read_ms, change.at_ms)
                 if entry := cached.get(change.event):
@@ -226,6 +225,7 @@ class TextSearch:
         )
         if not rows:
             raise Unavailable("the order rows are being rebuilt")
+        # A stored text is unusable if it lacks the markers that the search needs.
         usable = [
             row.text
             for row in rows

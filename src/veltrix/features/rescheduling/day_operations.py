@@ -258,7 +258,8 @@ class DayOperations:
                 if refund_minor > unsent_minor:
                     impact.refunded_registrations += 1
             impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in registration.tickets())
-            impact.unused_refund_minor += remainder_refund_minor(event, registration, "")
+            # Without a first day, the function returns the refund for unused tickets.
+            impact.unused_refund_minor += remainder_refund_minor(event, registration, from_day="")
             if registration.account and registration.account.disputes and is_cancelled_midway(event):
                 statement = statement_of(actual_event, registration)
                 impact.written_off_minor += min(statement.due_minor, statement.charged_back_minor)

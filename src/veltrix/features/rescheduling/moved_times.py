@@ -27,6 +27,7 @@ def moved_times(
         is_future_opening = kind == "opening" and old_ms > now_ms
         if old_ms != new_ms or is_future_opening:
             yield MovedTime(kind, name, format_timestamp(old_ms), format_timestamp(new_ms))
+    # A postponed event has no times, so compare with the times that it had before the postponement.
     planned = replace(before, spec=before.spec.as_planned())
     for message in messages:
         old_ms, new_ms = message.due_ms(planned), message.due_ms(after)
@@ -47,6 +48,7 @@ def first_earlier_opening_ms(announced: EventSpec, earlier: EventSpec) -> int | 
 
 def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | None]]:
     """Yield the kind, name and time of everything that a rescheduling can move."""
+    # `remainder` omits the days that took place before a postponement.
     for day in spec.remainder().scheduled_days():
         yield "day", "", day.planned_start_ms(spec.time_zone)
     for item in spec.programme:

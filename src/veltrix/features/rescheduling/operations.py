@@ -6,6 +6,9 @@ become valid again. The job (`step`) submits a `FollowEvent` command for each su
 
 The job is stored before the event changes and waits for that change, so a crash cannot leave orders outdated.
 If the change is refused or never submitted, the job eventually gives up.
+
+Days of a multi-day event that took place before a postponement are its `held_days`, and keep their dates.
+`spec.remainder()` is the event without those days: the part that moves.
 """
 
 from __future__ import annotations
@@ -186,6 +189,7 @@ class RescheduleOperations:
             raise Problem("precondition_failed")
         await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
         spec = await self._new_spec(cached_event, body)
+        # If a whole series moves, pass on what it has announced (`told`), so that nobody is notified twice.
         if request.series and spec.series:
             spec = replace(spec, series=replace(spec.series, told=request.series.told))
         rescheduling = Rescheduling(revalidates=False, reopens=False)
@@ -377,7 +381,9 @@ class RescheduleOperations:
                 return Step.DONE
             wait_ms = _FIRST_WAIT_MS * 2 ** (progress.waits - 1)
             return At(self._clock.now_ms() + wait_ms)
-        if progress.after < 0:
+        is_first_page = progress.after < 0
+        if is_first_page:
+            # Scheduled messages whose sending time has moved into the past become drafts.
             await self._messages.set_aside_missed(cached_event.event)
         page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE_SIZE)
         if not page:

@@ -36,6 +36,7 @@ class PostponeBody(msgspec.Struct, forbid_unknown_fields=True):
     full_refund: bool = True
     notify: bool = True
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] = ""
+    # The keys of the days that have already taken place, and keep their dates.
     held_days: Annotated[list[Key], Meta(max_length=limits.EVENT_DAYS_MAX)] | msgspec.UnsetType = (
         msgspec.UNSET
     )
@@ -47,7 +48,7 @@ class MovedTime(msgspec.Struct):
     kind: str
     name: str
     before: str
-    after: str | None
+    after: str | None  # None for a message whose new sending time has already passed
 
 
 class RescheduleImpact(msgspec.Struct):

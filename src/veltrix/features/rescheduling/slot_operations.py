@@ -284,6 +284,7 @@ def _next_cancel_command(spec: EventSpec, registration: Registration, *, at_once
     donations = registration.donations()
     are_donations_unpaid = all(item.price_minor for item in donations) and not donated_minor(registration)
     loses_all_places = len(numbers) == len(registration.places())
+    # Cancel the whole order if nothing would remain of it but unpaid donations.
     if loses_all_places and (not donations or (at_once and are_donations_unpaid)):
         return Cancel(registration.id)
     first, *others = sorted(numbers)

@@ -100,7 +100,7 @@ def _was_awaited(date: Event, change: _Change) -> bool:
     if date.status is EventStatus.CANCELLED and date.changed_ms <= change.stopped_ms:
         return False
     if not date.spec.has_date() and change.known_ms < change.stopped_ms:
-        return False  # release 1.1.0 let the sale end at an abandoned start
+        return False  # release 1.1.0 let the sale end by itself at a postponed date's former start
     return date.status is not EventStatus.DRAFT and _planned_ms(date) <= change.known_ms
 
 
@@ -126,6 +126,7 @@ def _change_of_sale(numbered: NumberedFact, sale: Event) -> _Change:
     if kind is FactKind.EVENT_CLOSED and not is_pause(sale, numbered.command):
         stopped_ms = known_ms = sale.changed_ms
     elif kind is FactKind.EVENT_ENDED and spec.ends_local != endless_sale_end(spec.starts_local):
+        # The sale follows new dates with a delay, so it may have missed those added just before its end.
         stopped_ms, known_ms = ends_ms, ends_ms - limits.SERIES_RECHECK_MS
     else:
         return change

@@ -220,6 +220,8 @@ def _used_tickets_news(occurrence: AttendeeOccurrence) -> str:
         or event.spec.starts_local == occurrence.previous_start
     ):
         return ""
+    # A rescheduling that makes used tickets valid again sets `revalidated_ms` to 1 ms after its own time. So
+    # this holds only if the event's latest change was such a rescheduling.
     if event.moves.revalidated_ms > event.changed_ms:
         return "valid_again"
     return "stay_used" if used_items(order) else ""

@@ -228,6 +228,7 @@ class SeriesUpdateOperations:
         if body.reschedule and (body.patch is not None or body.what is not What.CHANGE):
             raise invalid_body(FieldFault("/reschedule", "only_reschedule"))
         if body.keep_donations:
+            # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
             await self._gateway.require_rules(0, Fix.UNIFORM_RETURNS.since)
         if not job_id and (change := body.reschedule or body.patch) is not None:
             if body.all_upcoming and body.patch and isinstance(hall := body.patch.get("hall"), str):

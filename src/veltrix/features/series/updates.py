@@ -227,16 +227,17 @@ class SeriesUpdates:
             views.append(sale)
         count = 0
         for view in views:
-            types = view.event.spec.ticket_types
-            keys = {
-                each.key
-                for each in types
-                if (each.pass_terms.visit_ticket_type if each.pass_terms else each.key) in corrected
+            # A pass has the VAT of the ticket type that its visits book.
+            corrected_keys = {
+                ticket_type.key
+                for ticket_type in view.event.spec.ticket_types
+                if (ticket_type.pass_terms.visit_ticket_type if ticket_type.pass_terms else ticket_type.key)
+                in corrected
             }
             async for order in all_registrations(self._queries, Filter(view.event.id, ACTIVE)):
                 # The invoice of a booking may be stored with another of its dates.
                 if (order.invoices or order.booking) and any(
-                    item.ticket_type in keys for item in order.priced_units()
+                    item.ticket_type in corrected_keys for item in order.priced_units()
                 ):
                     count += 1
         return count
@@ -484,6 +485,7 @@ class SeriesUpdates:
 
     async def _follows_message(self, context: UpdateContext) -> bool:
         """Return whether an earlier message to an updated occurrence is still being queued."""
+        # A message has a barrier while it is being queued. `version` is the event's version at its start.
         for event, version in (await self._barriers.versions(context.organizer)).items():
             if event not in (context.progress.previous_starts or ()):
                 continue
@@ -585,6 +587,8 @@ class SeriesUpdates:
             self._requests.send, context, item_key=f"change-{occurrence.number}", series=membership
         )
         if params.what is What.CANCEL:
+            # The empty patch only stores `membership`, which says that the series' mail announces the coming
+            # cancellation. The event then sends no mails of its own.
             await send("PATCH", path, {})
             return True
         if params.rescheduling:

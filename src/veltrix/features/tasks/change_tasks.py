@@ -56,6 +56,8 @@ class ChangeTaskFinder:
             pass_ids = []
             for pass_id, returned_ms in sorted(sale.value.returned_ms.items()):
                 next_ms = series.next_start_ms(returned_ms) if series else None
+                # A returned visit extends its pass by `PASS_EXTENSION_DAYS`, so a date within that time is
+                # usable.
                 is_soon = next_ms and next_ms <= returned_ms + limits.PASS_EXTENSION_DAYS * limits.DAY_MS
                 if not is_soon and await self._is_unusable(view.event.spec, pass_id, next_ms):
                     pass_ids.append(pass_id)

@@ -71,7 +71,7 @@ class EventTaskFinder:
     async def compute(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
         """Compute the event's cacheable tasks and totals, or return None if that would take long.
 
-        Return (tasks, tickets, sales, `expiries_ms` for `poll`).
+        Return the tasks, the number of tickets sold, the sales in minor units, and `expiries_ms` for `poll`.
         """
         try:
             async with asyncio.timeout(_ORDER_ROWS_TIMEOUT_S):
@@ -92,6 +92,7 @@ class EventTaskFinder:
             tasks.append(await task_for(TaskKind.MISSING_SLOTS, Label.SLOT, starts_ms))
         expiries_ms = []
         if event.status in UPCOMING:
+            # The search for suspicious unpaid orders may end before it has seen all of them.
             unpaid = await self.people.suspicious(event, orders)
             if not unpaid.complete:
                 return None

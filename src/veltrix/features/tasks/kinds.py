@@ -113,6 +113,7 @@ def _vat_difference(task: Task, fmt: Formatter) -> str:
 
 
 def _repaired_amounts(task: Task, fmt: Formatter) -> str:
+    """Say by how much a repair has changed the VAT in the event's report, and in the accounting books."""
     currency, books_minor = task.values
     words = texts(fmt.language, "console")["tasks"][task.kind]
     amounts = {"report": task.amount_minor, "books": int(books_minor)}

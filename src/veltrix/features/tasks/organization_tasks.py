@@ -203,8 +203,9 @@ class OrganizationTaskFinder:
                 known_or(specs[event_id].starts_ms(), 0) if event_id in specs else 0
             )
         # Payments or refunds that the provider has, but Veltrix cannot account for.
-        for records in reversed(await self.unaccounted.unsettled(organizer)):
-            deadlines[TaskKind.UNACCOUNTED, ""][records[0].id] = 0
+        # Items that are settled together form a group, which counts as one case.
+        for group in reversed(await self.unaccounted.unsettled(organizer)):
+            deadlines[TaskKind.UNACCOUNTED, ""][group[0].id] = 0
         now_ms = self.ports.clock.now_ms()
         for (kind, event_id), deadline_by_case in deadlines.items():
             next_ms = min((due_ms for due_ms in deadline_by_case.values() if due_ms > now_ms), default=0)
@@ -299,6 +300,7 @@ class OrganizationTaskFinder:
         # long count as missing.
         if event.is_beacon_overdue(now_ms):
             yield Task(TaskKind.BEACON_OVERDUE, event.id)
+        # `spec.draw` has the draw's settings, and `event.draw` its progress once the entries have closed.
         needs_beacon = spec.draw and spec.draw.beacon and (not event.draw or event.draw.awaited_round)
         waited_ms = now_ms - event.draw.closed_ms if event.draw and event.draw.awaits_relay else 0
         has_relay = self.settings.current.has_beacon_relays and waited_ms < _BEACON_RELAY_TASK_MS

@@ -51,6 +51,7 @@ def oversized_ticket_types(spec: EventSpec) -> int:
         largest_slot = max((slot.capacity for slot in event_slots(spec, ticket_type.key)), default=0)
         return 0 < largest_slot < ticket_type.admits
 
+    # A type with `after` is a later price step of another type, and is not counted again.
     return sum(
         is_oversized(ticket_type)
         for ticket_type in spec.ticket_types
@@ -65,6 +66,7 @@ def unbookable_rooms(spec: EventSpec) -> int:
         ticket_types = [
             ticket_type for ticket_type in spec.ticket_types if ticket_type.key in row.ticket_types
         ]
+        # `closed` lists the cancelled slots, so this skips rows that are cancelled entirely.
         if row.min_people > 1 and len(row.closed) < row.count:
             largest_party = min(
                 row.capacity, spec.tickets_per_registration, spec.tickets_per_person or row.capacity

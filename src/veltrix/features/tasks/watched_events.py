@@ -38,7 +38,8 @@ class WatchedEvents:
             async for view in find_events(queries, query):
                 views[view.event.id] = view
         if (restore := await self.restores.last()) and now_ms < restore.holds_until_ms:
-            # The events of the backup's time may have lost bank statements and invoices.
+            # The restore is recent, so events that were recent when the backup was made are watched too.
+            # They may have lost bank statements and invoices.
             for view in await recent_events(queries, EventQuery(organizer, FINISHED), restore.backup_ms):
                 views[view.event.id] = view
         return [views[event] for event in sorted(views)], is_complete

@@ -16,7 +16,9 @@ from veltrix.ports.queries import EventView
 
 def event_label(spec: EventSpec, fmt: Formatter) -> str:
     """Return the event's title and day, which distinguishes the occurrences of a series."""
-    if spec.abandoned:  # cancelled, and so no longer postponed
+    # `remainder` omits the days that took place before a postponement, and `as_planned` restores the former
+    # times. An `abandoned` event was postponed and then cancelled, so it shows its former day.
+    if spec.abandoned:
         spec = spec.remainder().as_planned()
     start = (spec if spec.has_date() else spec.remainder()).starts_ms()
     return f"{spec.title.best(fmt.language)} · {fmt.day(start, spec.time_zone)}"

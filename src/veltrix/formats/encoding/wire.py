@@ -265,6 +265,7 @@ _is_command_id = re.compile(COMMAND + "[0-9a-f]{32}").fullmatch
 _BACKSLASH: Final = ord("\\")
 """The backslash as an integer, because searching for a `bytes` of length 1 takes ten times as long."""
 _has_nul = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000").search
+"""Finds the JSON escape of NUL, unless its backslash is itself escaped by a preceding backslash."""
 _fact_decoder = msgspec.json.Decoder(_CloudEvent)
 _spec_decoder = msgspec.json.Decoder(EventSpec)
 _event_state_decoder = msgspec.json.Decoder(

@@ -114,9 +114,10 @@ class DateColumn:
 
     def _in_this_century(self, all_parts: Iterable[_DateParts]) -> Iterator[date]:
         for parts in all_parts:
-            for order in parts.orders()[:1]:
-                if day := parts.to_date(parts.year, order):
-                    yield day
+            # Swapping day and month does not change the year, so any valid order will do.
+            orders = parts.orders()
+            if orders and (day := parts.to_date(parts.year, orders[0])):
+                yield day
 
     def _full_year(self, parts: _DateParts, order: DayMonth) -> int:
         """Expand a two-digit year. If all dates of the column are near the event, they are in this century;

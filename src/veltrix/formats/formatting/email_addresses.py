@@ -146,6 +146,8 @@ _INVISIBLE: Final = re.compile(
     "[\u00ad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b\u200e\u200f\u202a-\u202e"
     "\u2060-\u206f\u3164\ufeff\uffa0\ufff9-\ufffb\U0001d173-\U0001d17a\U000e0000-\U000e007f]"
 )
+# Joiners and variation selectors that do not follow a non-ASCII character, and joiners that do not precede
+# one. They have no effect there.
 _STRAY_JOINERS: Final = re.compile(
     "(?<![^\x00-\x7f])[\u200c\u200d\ufe00-\ufe0f]+|[\u200c\u200d]+(?![^\x00-\x7f])"
 )
@@ -266,7 +268,8 @@ def _is_private_domain(domain: str, private: Collection[str]) -> bool:
 # --- canonical form ---
 
 
-def _canonical(local: str, _: str, domain: str) -> str:
+def _canonical(local: str, _typed_domain: str, domain: str) -> str:
+    """Build the canonical form from the three results of `_parse`."""
     if "." not in domain:
         raise InvalidAddress("email_domain_undotted")
     return f"{local.lower() if local.isascii() else _apply_until_stable(local, _fold)}@{domain}"

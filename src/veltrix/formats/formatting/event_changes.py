@@ -123,7 +123,7 @@ def _times(change: Change, spec: EventSpec, fmt: Formatter) -> tuple[str, str]:
         if day not in spec.coming_days(fmt.now_ms):
             return "", ""
         spec = spec.on_day(day)
-    spec = spec.remainder()
+    spec = spec.remainder()  # without the days that took place before a postponement
     before = replace(
         spec, time_zone=change.time_zone, starts_local=change.starts_local, ends_local=change.ends_local
     )

@@ -150,6 +150,7 @@ class Formatter:
         if "/" not in zone or zone.startswith("Etc/"):
             return offset
         city = _city(zone, self.language)
+        # French shortens "de" before a vowel: "heure d'Athènes", but "heure de Berlin".
         return self._phrase("zone_vowel" if city[0] in "AEIOUÉÎ" else "zone", city=city, offset=offset)
 
     def deadline(self, at: Instant, zone: str, word: Literal["until", "by"] = "until") -> str:

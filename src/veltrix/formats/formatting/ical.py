@@ -99,6 +99,7 @@ def calendar_periods(
     spec: EventSpec, uid: str, schedule: Sequence[ScheduleEntry]
 ) -> list[tuple[str, EventSpec, bool]]:
     """The UID, times and cancellation of each day and slot of a ticket's schedule."""
+    # `slots_span` is None unless the schedule has only slots, in which case no whole day is entered.
     days = [] if slots_span(schedule) else calendar_days(as_scheduled(spec, schedule), uid)
     return days + calendar_slots(spec, uid, schedule)
 

@@ -28,23 +28,25 @@ _MARKS: Final = re.compile(
     "\ufe20-\ufe2f]+"
 )
 """Accents, once they are separate characters."""
+# What separates words: dashes, punctuation, spaces, and a full stop at the end of a word.
 _GAPS: Final = re.compile(r"(?:[-\u2010-\u2015\u2212,;()\s]|\.(?=\s|$))+")
 _NAME_SUFFIXES: Final = re.compile(
     r"(?:[\s,]+(?:(?i:jr|sr|ii|iii|ph\.?d|dphil|m\.?d|[mb]\.?sc|mba|ll\.?[mb]|esq|mph|cpa|dds|[mb]\.a)"
     r"|[MB]\.?Eng|Dr|Prof)\.?)+$"
 )
 _REMARKS: Final = re.compile(r"\([^()]*\)|\[[^][]*\]|\s[-\u2013\u2014|]\s.*")
+# Each pattern is replaced in turn, so that spellings that sound alike become equal.
 _SOUNDS: Final = tuple(
     (re.compile(spelling), sound)
     for spelling, sound in (
-        (r"(?<=[aou])e", ""),
-        (r"[ae][iy]", "ai"),
+        (r"(?<=[aou])e", ""),  # Mueller, Muller
+        (r"[ae][iy]", "ai"),  # Meyer, Maier
         (r"y", "i"),
         (r"ph", "f"),
         (r"dt|th|d", "t"),
         (r"tz", "z"),
         (r"c", "k"),
-        (r"([a-z])(?=\1)", ""),
+        (r"([a-z])(?=\1)", ""),  # double letters
     )
 )
 _SCRIPT_VARIANTS: Final = str.maketrans(

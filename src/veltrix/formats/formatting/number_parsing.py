@@ -249,6 +249,7 @@ def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
         return ParseFailure("no_number", example=format_number_input(Decimal("12.5"), digits, language))
     if any(not _denotes_currency(word, currency) for word in number.words):
         return ParseFailure("other_currency", currency=currency)
+    # In a currency without decimals, `1.250` can only mean thousands, which is the larger reading.
     if number.is_unambiguous or digits == 0:
         value = max(number.readings.values(), key=abs)
     else:

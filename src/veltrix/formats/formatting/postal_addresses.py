@@ -76,6 +76,8 @@ def address_lines(address: PostalAddress) -> list[str]:
     is_local = _EAST_ASIAN.search(address.street + city) is not None
     # `fmt` is the layout for the local script, and `lfmt` the layout for Latin script.
     layout = (None if is_local else rules.get("lfmt")) or rules.get("fmt", _DEFAULT_LAYOUT)
+    # Some layouts have a prefix such as "CH-" before the postcode. It is removed from the layout, and added
+    # to the postcode only if the country still uses it and it was not typed already.
     prefix = rules.get("postprefix", "")
     if address.country not in _KEEPS_PREFIX or not code[:1].isdigit():
         layout = layout.replace(f"{prefix}%Z", "%Z")

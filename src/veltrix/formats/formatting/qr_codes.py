@@ -203,10 +203,11 @@ def _png_frame(modules: int) -> tuple[Callable[[bytes], tuple[bytes, ...]], byte
 
     Each row starts with its filter type. A module is several rows high, and the later rows repeat the first.
     """
-    size = (modules + 1) // 2
-    step = MODULE_PIXELS * _row_octets(modules)
+    size = (modules + 1) // 2  # the bytes of a row of pixels, at two modules per byte
+    step = MODULE_PIXELS * _row_octets(modules)  # the same, with the padding to whole octets
     margin = b"\xff" * (QUIET_MODULES // 2)
     start = b"\0" + margin
+    # A row of zeros with the filter "Up" repeats the row above it.
     end = margin + (bytes([_PNG_FILTER_UP]) + bytes(size + 2 * len(margin))) * (MODULE_PIXELS - 1)
     quiet_zone = (start + b"\xff" * size + end) * QUIET_MODULES
     split_rows = itemgetter(*(slice(at, at + size) for at in range(0, modules * step, step)))

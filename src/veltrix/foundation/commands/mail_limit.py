@@ -204,7 +204,7 @@ class MailLimit:
             return
         command = envelope.body
         if isinstance(command, ChangeAnswers) and command.difference:
-            return  # no mail follows
+            return  # `difference` is set only if the person would notice no change, so no mail follows
         if isinstance(command, IssueInvoice) and registration.invoices:
             buyer = buyer_in(registration, command.order or order_of(registration))
             emails = await self._emails(event.id, [None if buyer is None else buyer.payload])
@@ -384,6 +384,7 @@ class MailLimit:
         if registration is None or registration.is_test_mode:
             return False
         view = await self._ports.queries.event(registration.event)
+        # `arrivals` are the payments received, even if their money has since moved to another registration.
         return view is not None and bool(statement_of(view.event, registration).arrivals)
 
 

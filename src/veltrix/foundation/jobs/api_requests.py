@@ -89,9 +89,9 @@ class JobApiClient:
             return {"type": "http.request", "body": body, "more_body": False}
 
         trace_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
+        trace_id, span_id = trace_hex[:32], trace_hex[32:]
+        traceparent = f"00-{trace_id}-{span_id}-00"  # W3C Trace Context: version 0, not sampled
         _, params = self._router.find(path)
-        request = HttpRequest(
-            scope, receive, params, trace_hex[:32], f"00-{trace_hex[:32]}-{trace_hex[32:]}-00"
-        )
+        request = HttpRequest(scope, receive, params, trace_id, traceparent)
         request.key = context.key
         return request

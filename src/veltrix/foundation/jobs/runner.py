@@ -228,6 +228,7 @@ async def _finishes_within(task: asyncio.Future[NextStep], timeout_s: float) -> 
 
 def _delete_search_terms(job: Job) -> None:
     """Remove the search terms from the params of a job that has ended, because they may contain a name."""
+    # A job that acts on a selection of registrations stores that selection's filters as "people".
     if filters := job.params.get("people"):
         job.params["people"] = {name: text for name, text in filters.items() if name not in _PERSONAL_FILTERS}
 
@@ -481,12 +482,12 @@ class JobRunner:
         for _ in range(len(due)):
             if self._closing or len(self._tasks) >= _JOBS_AT_ONCE:
                 return
-            waiting = [record for record in due if record.document.organizer not in self._served]
-            if is_batch_full and not waiting:
-                waiting += await self._retries.due(self.records, now_ms, 1, list(self._served))
-            if not waiting:
+            unserved = [record for record in due if record.document.organizer not in self._served]
+            if is_batch_full and not unserved:  # another organizer's job may lie beyond the batch
+                unserved += await self._retries.due(self.records, now_ms, 1, list(self._served))
+            if not unserved:  # every organizer has had a turn, so a new round begins
                 self._served.clear()
-            record = (waiting or due)[0]
+            record = (unserved or due)[0]
             due = [other for other in due if other is not record]
             self._served.append(record.document.organizer)
             yield record

@@ -56,6 +56,7 @@ class SystemCommands:
     ) -> bool:
         """Submit a command. Returns whether it was accepted. Raises `Problem` unavailable if it is not
         decided in time."""
+        # Encrypted personal data is bound to a command id, so a command with such data must use that id.
         payload = getattr(command, "payload", None)
         envelope_id = (
             payload.command

@@ -241,7 +241,7 @@ def _target_and_event(value: object) -> tuple[str, str]:
     """Return the ids of the resource in a response and of its event; empty if the response has none."""
     parts = _field(value, list, "parts")  # a payment that was assigned to orders has a part for each
     resource = parts[0] if parts else _field(value, msgspec.Struct, *_RESOURCE_FIELDS) or value
-    job_params = _field(resource, dict, "order") or {}
+    job_params = _field(resource, dict, "order") or {}  # the API calls a job's parameters its `order`
     target = _field(resource, str, "id", "registration") or ""
     if not _ID.fullmatch(target):
         target = ""

@@ -126,6 +126,7 @@ class IdempotencyKeys:
             response = await _call(operation, request)
         except Problem as problem:
             # A repeated DELETE that finds nothing has succeeded: the interrupted attempt deleted the object.
+            # Removing a payment account that does not exist gives a 409 with its own code, instead of a 404.
             is_gone = problem.status == HTTPStatus.NOT_FOUND or problem.code == "no_payment_account"
             if not (request.method == "DELETE" and is_gone and record.value.interrupted):
                 is_refused = problem.status < HTTPStatus.INTERNAL_SERVER_ERROR

@@ -54,6 +54,7 @@ class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
     own_backup_ms: int = 0
     """The time of this restore's backup if `backup_ms` is that of an earlier restore; otherwise 0."""
     is_complete: bool = False
+    """Whether `veltrix restore` ran to its end, instead of being interrupted."""
 
     @property
     def lost_from_ms(self) -> int:
@@ -61,6 +62,7 @@ class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.own_backup_ms or self.backup_ms
 
     def with_lost_from(self, from_ms: int) -> Restore:
+        """Return a copy whose `lost_from_ms` is `from_ms`. An earlier `backup_ms` is kept."""
         own_backup_ms = from_ms if from_ms > self.backup_ms else 0
         return msgspec.structs.replace(
             self, backup_ms=min(self.backup_ms, from_ms), own_backup_ms=own_backup_ms

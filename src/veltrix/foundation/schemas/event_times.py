@@ -34,6 +34,7 @@ class EventTimes(PlannedPeriodOut):
         moment = datetime.fromisoformat(time)
         at_ms = round(moment.timestamp() * 1000) if moment.tzinfo else instant_ms(time, self.time_zone)
         held_days = (day for day in self.days if day.key in (self.held_days or ()))
+        # The first 16 characters of an ISO time are the local time to the minute, without an offset.
         is_known = not self.undated or any(
             day.starts_at[:16] <= time[:16] <= day.ends_at for day in held_days
         )

@@ -234,17 +234,24 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     )
     count: Annotated[int, Meta(ge=1, le=limits.SLOT_ROW_MINUTES_MAX)] = 1
     place: TextOrString | None = None
+    # Whether a ticket can book at most one slot of this row.
     once: bool = False
+    # The weekdays on which the row exists (Monday is 1); empty for all.
     weekdays: Annotated[list[Annotated[int, Meta(ge=1, le=7)]], Meta(max_length=7)] = []
+    # The numbers of the cancelled slots.
     closed: Annotated[list[Count], Meta(max_length=limits.SLOT_ROW_MINUTES_MAX)] = []
     day: Key | None = None
+    # The numbers of the leading slots in order of time. An inserted slot gets a new, higher number.
     numbering: Annotated[list[Count], Meta(max_length=limits.SLOT_ROW_MINUTES_MAX)] = []
+    # The minutes from the item's time to each slot's start; empty if the slots are consecutive.
     offsets: Annotated[
         list[Annotated[int, Meta(ge=0, le=limits.SLOT_ROW_MINUTES_MAX - 1)]],
         Meta(max_length=limits.SLOT_ROW_MINUTES_MAX),
     ] = []
+    # Whether an order has its slot to itself. `min_people` is the smallest group for such a slot.
     exclusive: bool = False
     min_people: Annotated[int, Meta(ge=1, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
+    # The `closed` slots that were left over when the row's times were corrected.
     surplus: Annotated[tuple[int, ...], Meta(max_length=limits.SLOTS_MAX)] = ()
 
 
@@ -257,6 +264,7 @@ class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=
     details: TextOrString | None = None
     day: Annotated[int, Meta(ge=1, le=limits.PROGRAMME_DAYS_MAX)] = 1
     slots: SlotRowIn | None = None
+    # Whether `time` is after the midnight that ends the day. None infers that from the time.
     next_date: bool | None = None
 
 
@@ -318,9 +326,12 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     check_in_lists: CheckInListsIn | UnsetType = UNSET
     answers_kept_days: Annotated[int, _range_of("answers_kept_days")] | None = None
     unpaid_limit: UnpaidLimitIn | UnsetType | None = UNSET
+    # Whether bank transfers are due before the start, and are not offered in the last days.
     transfers_in_time: bool | UnsetType = UNSET
+    # Whether an addition to a paid invoice gets an invoice of its own.
     separate_invoices: bool | UnsetType = UNSET
     transfer_grace_days: Annotated[int, _range_of("transfer_grace_days")] | UnsetType = UNSET
+    # Whether late joiners pay only for the remaining days.
     prorated: bool | UnsetType = UNSET
     hall: str | UnsetType | None = UNSET
     choose_seats: bool | UnsetType = msgspec.field(default=UNSET, name="choose_spots")
@@ -333,7 +344,9 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     languages: Annotated[list[str], Meta(max_length=limits.LANGUAGES_MAX)] | UnsetType = UNSET
     attendee_names: bool = False
     invited_only: bool | UnsetType = UNSET
+    # With `invited_only`: whether strangers see no venue, description or programme.
     hides_details: bool | UnsetType = UNSET
+    # Whether an address that has applied or registered cannot apply again.
     one_application: bool | UnsetType = UNSET
     needs_approval: bool | UnsetType = UNSET
     approval_days: Annotated[int, _range_of("approval_days")] | UnsetType = UNSET
@@ -341,8 +354,10 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     days: DaysIn | UnsetType = UNSET
     join_url: Annotated[str, Meta(max_length=limits.JOIN_URL_MAX_CHARS)] | UnsetType | None = UNSET
     draw: DrawIn | UnsetType | None = UNSET
+    # For a change of time or venue: a public note, and whether to `notify` the attendees.
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] | UnsetType = UNSET
     notify: bool | UnsetType = UNSET
+    # For a change: whether new VAT rates apply only to later sales.
     keep_sold_vat: bool | UnsetType = UNSET
 
 

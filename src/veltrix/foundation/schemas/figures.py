@@ -12,19 +12,19 @@ class FiguresOut(msgspec.Struct):
     external = received."""
 
     tickets: int
-    extras: int
+    extras: int  # add-ons and donations
     people: int
     checked_in: int
-    reserved_tickets: int
+    reserved_tickets: int  # a reservation becomes a sale when it is confirmed
     reserved_extras: int
     sales_minor: int
     due_minor: int
     to_refund_minor: int
     received_minor: int
     reserved_minor: int
-    prepaid_minor: int
-    disputed_minor: int
-    external_minor: int
+    prepaid_minor: int  # paid towards reservations
+    disputed_minor: int  # taken back by banks, but still counted as paid
+    external_minor: int  # sales without payment terms, whose money Veltrix does not track
 
     @property
     def sold(self) -> int:

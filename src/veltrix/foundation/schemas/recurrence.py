@@ -162,6 +162,7 @@ def is_supported_by_0_7(rule: str) -> bool:
     if parts.get("FREQ") != "MONTHLY":
         interval_digits = len(parts.get("INTERVAL", ""))
         return interval_digits <= len("99") and (not selectors or parts["FREQ"] == "WEEKLY")
+    # How many values that release accepts in each part. It takes fewer weekdays with positions, as in 2TU.
     max_values = {
         "BYDAY": 5 if re.search(r"\d", parts.get("BYDAY", "")) else 7,
         "BYMONTHDAY": 10,
@@ -190,6 +191,7 @@ def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
     month_days = _numbers(parts.get("BYMONTHDAY", ""))
     positions = _numbers(parts.get("BYSETPOS", ""))
     months = _numbers(parts.get("BYMONTH", ""))
+    # A BYDAY value is an optional position and a two-letter weekday, such as "TU" or "-1FR".
     weekdays = {
         (int(day[:-2] or 0), WEEKDAY_CODES.index(day[-2:]))
         for day in parts.get("BYDAY", "").split(",")

@@ -112,6 +112,7 @@ class TicketIn(msgspec.Struct, forbid_unknown_fields=True):
         Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
     ) = UNSET
     seat: SeatKey | UnsetType = msgspec.field(default=UNSET, name="spot")
+    # Whether this person takes a vacant place in the preceding group ticket of the same type.
     joins_group: bool | UnsetType = UNSET
 
     def all_addons(self) -> list[tuple[str, str | None]]:
@@ -260,6 +261,7 @@ def check_postal_address(pointer: str, body: msgspec.Struct) -> Iterator[FieldFa
     """Check the fields of a postal address, with its country code and VAT ID. Empty fields are valid."""
     for name in body.__struct_fields__:
         value = getattr(body, name)
+        # `body` may also be a seller's invoice details, whose free texts `note` and `exempt` are skipped.
         if isinstance(value, str) and value and name not in ("note", "exempt"):
             yield from check_line(f"{pointer}/{name}", value)
     country = getattr(body, "country", "")

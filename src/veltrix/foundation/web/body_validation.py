@@ -59,7 +59,7 @@ def _nested_faults(value: Any, type_: Any, pointer: str, parse_error: FaultParse
             yield from _faults(item, get_args(type_)[0], f"{pointer}/{index}", parse_error)
     elif isinstance(value, dict) and isinstance(type_, type) and issubclass(type_, msgspec.Struct):
         config = type_.__struct_config__
-        if config.tag is not None:
+        if config.tag is not None:  # the tag is not among the fields, so leave a tagged struct to msgspec
             return
         fields = {field.encode_name: field for field in msgspec.structs.fields(type_)}
         for name, item in value.items():

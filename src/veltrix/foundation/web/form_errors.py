@@ -35,6 +35,7 @@ def form_error(fault: FieldFault, language: str) -> str:
         message = words["amount"]
     else:
         message = _with_subject(message, fault.code, words)
+    # The usual form joins the two parts with a colon. Avoid a second colon by making two sentences.
     if ": " in message or ": " in remedy:
         return f"{message}{full_stop} {_capitalized(remedy)}{full_stop}"
     return str(words["joined"].format(fault=message, remedy=remedy))

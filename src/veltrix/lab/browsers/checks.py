@@ -46,12 +46,14 @@ def attempts_of(
         detail = ""
         status = 0
         if visit.decision:
+            # `decision` is the raw JSON reply to the order, which has a registration only if it was accepted.
             status = 201 if b'"registration"' in visit.decision else 409
             outcome, answer, detail = read_answer(status, visit.decision)
         elif visit.result in RESULTS_WITH_ORDER and row is not None:
-            partition, _, offset = row.arrival.partition(".")
+            # An arrival is "<log generation>.<offset>". The generation stands in for the answer's partition.
+            generation, _, offset = row.arrival.partition(".")
             answer = Answer(
-                int(partition), int(offset), row.id, _STATUS[visit.result], row.arrival, row.items
+                int(generation), int(offset), row.id, _STATUS[visit.result], row.arrival, row.items
             )
             outcome = Outcome.ACCEPTED
             status = 200

@@ -149,7 +149,7 @@ class Lockstep:
         self.cpu_s: defaultdict[Step, float] = defaultdict(float)
         self._meter = meter
         self._waiting: defaultdict[Step, deque[asyncio.Future[None]]] = defaultdict(deque)
-        self._admitted: deque[asyncio.Future[None]] = deque()
+        self._queued_for_current_step: deque[asyncio.Future[None]] = deque()
         self._active_visitors = 0
         self._all_idle = asyncio.Event()
 
@@ -162,8 +162,9 @@ class Lockstep:
 
     def leave(self) -> None:
         """Record that a visitor has finished a step, and admit the next visitor."""
-        if self._admitted:
-            self._admitted.popleft().set_result(None)
+        # The next visitor takes over the free place, so the number of active visitors stays the same.
+        if self._queued_for_current_step:
+            self._queued_for_current_step.popleft().set_result(None)
             return
         self._active_visitors -= 1
         if not self._active_visitors:
@@ -185,9 +186,9 @@ class Lockstep:
 
     async def run_step(self, step: Step) -> None:
         """Admit the visitors waiting for a step, and return when all of them have finished it."""
-        self._admitted = self._waiting.pop(step)
-        self._active_visitors = min(self._concurrency, len(self._admitted))
+        self._queued_for_current_step = self._waiting.pop(step)
+        self._active_visitors = min(self._concurrency, len(self._queued_for_current_step))
         self._all_idle.clear()
         for _ in range(self._active_visitors):
-            self._admitted.popleft().set_result(None)
+            self._queued_for_current_step.popleft().set_result(None)
         await self._all_idle.wait()

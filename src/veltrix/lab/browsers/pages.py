@@ -114,6 +114,7 @@ def read_page(body: bytes, encoding: bytes) -> Page:
     head, _, content = html.partition("</head>")
     language_match = _LANGUAGE.search(head)
     language = language_match[1] if language_match else ""
+    # The simulated browser runs scripts, so it ignores a refresh that is inside <noscript>.
     refresh = None if "<noscript>" in head else _REFRESH.search(head)
     form = _parse_form(content)
     return Page(
@@ -158,6 +159,7 @@ def _detect_result(content: str, language: str) -> Result | None:
         return Result.TICKET
     if unescape(heading) == text["status_waitlisted"]:
         return Result.WAITLIST
+    # Only an order's page has `data-page`. The "huge" part of its heading is the amount to pay.
     if "data-page" in content and ('class="huge"' in heading or unescape(heading) == text["status_held"]):
         return Result.UNPAID
     if unescape(heading) in (problem_text(code, language).title for code in ("full", "waitlist_full")):

@@ -145,7 +145,7 @@ class Visitor:
         submitted_forms = 0
         until_s = time.monotonic() + MAX_WAIT_S
         while visit.result is None:
-            if page is None:
+            if page is None:  # the browser has left the site for the payment provider
                 page = await self._pay_at_provider()
             elif page.form is not None and submitted_forms < _FORMS_MAX:
                 submitted_forms += 1
@@ -181,6 +181,7 @@ class Visitor:
     async def _continue_from(self, page: Page) -> Page | None:
         """Get past a page that waits for a decision or a payment."""
         browser = self._browser
+        # "/d/<receipt>" is the page that waits for a decision.
         step = Step.LINE if "/d/" in browser.address else Step.PAYMENT
         if page.refresh is not None:
             delay_s, refresh_url = page.refresh
@@ -393,6 +394,7 @@ class Visitor:
         raise ErrorPage(f"{Step.LINE}: no decision")
 
     def _parse_reply(self, response: Response) -> Mapping[str, Any]:
+        # This header marks a response that asks the browser to wait during an outage.
         if b"veltrix-waiting" in response.headers:
             return {"status": response.status, "type": ":unavailable"}
         if b"json" not in response.headers.get(b"content-type", b""):
@@ -452,6 +454,7 @@ class Visitor:
             raise ErrorPage("the page of somebody else's order")
         self._record_result(page.result, browser.shown_ns)
         order = page.element("data-page=") or {}
+        # The page keeps its tickets for offline use, which needs the service worker.
         if "data-keep" in order:
             await browser.load_assets(Step.OWN_FILES, [order["data-worker"]])
         with suppress(ConnectionLost):  # the page stays as it is

@@ -64,7 +64,11 @@ class Usage:
         self._decider = [platform.process.pid]
 
     def read(self) -> Cost:
-        return Cost(self.processes.cpu_s(self._http), self.processes.cpu_s(self._decider), time.thread_time())
+        return Cost(
+            http_s=self.processes.cpu_s(self._http),
+            decider_s=self.processes.cpu_s(self._decider),
+            generator_s=time.thread_time(),
+        )
 
     def since(self, before: Cost) -> Cost:
         return self.read() + before * -1  # `Cost` has no subtraction
@@ -184,7 +188,9 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
     http_factor = measured_total.http_s / expected.http_s
     generator_factor = measured_total.generator_s / expected.generator_s
     measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _PAID_TICKETS_PER_PERSON)
-    renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _PAID_EVENT_COUNT)
+    renderings = Cost(
+        http_s=max(0.0, measured_total.http_s - expected.http_s * http_factor) / _PAID_EVENT_COUNT
+    )
     scaled: dict[str, Any] = {
         field.name: replace(
             cost, http_s=cost.http_s * http_factor, generator_s=cost.generator_s * generator_factor

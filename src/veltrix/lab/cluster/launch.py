@@ -76,7 +76,12 @@ class Launcher:
 
     @property
     def generator(self) -> Generator:
-        return Generator(self.plan, self.credentials, self._directory_of, self._directory_of)
+        return Generator(
+            self.plan,
+            self.credentials,
+            config_directory=self._directory_of,
+            state_directory=self._directory_of,
+        )
 
     def tls_context(self) -> ssl.SSLContext | None:
         """Return the operator's TLS settings for etcd and Patroni; None if the cluster is not secured."""

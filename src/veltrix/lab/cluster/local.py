@@ -249,6 +249,7 @@ class LocalCluster:
         try:
             run_setup_commands(launch, self.registry.log(node.name))
             command = self.network.command_on_host(node.host, launch.command)
+            # A broker gets its higher priority only once it is ready, in `_prioritize_brokers`.
             niceness = 0 if node.kind is Kind.KAFKA else self.plan.niceness(node)
             self.registry.start(node.name, command, launch.directory, launch.environment, niceness=niceness)
             if node.kind is Kind.POSTGRES and self.plan.has_early_failover:
@@ -458,6 +459,7 @@ class LocalCluster:
         main_processes = {node.name: self.registry.find(node.name) for node in nodes}
         all_processes = [process for node in nodes for process in self.processes(node)]
         is_standalone_postgres = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
+        # On SIGTERM, PostgreSQL would wait for all its clients to disconnect.
         stop_signal = signal.SIGINT if is_standalone_postgres else signal.SIGTERM
         stop_all([process for process in main_processes.values() if process], stop_signal, STOP_S)
         for node in nodes:

@@ -156,6 +156,7 @@ def _check_unpaid_limit(
     for registration, sign in ((before, -1), (after, 1)):
         if registration is not None and registration.origin is not UNSET:
             state.unpaid[registration.origin.mailbox] += sign * unpaid_tickets(registration)
+            # An order that was confirmed by mail does not count towards its network.
             if not registration.origin.verified:
                 state.unpaid[registration.origin.network] += sign * unpaid_tickets(registration)
     spec = state.spec
@@ -163,6 +164,7 @@ def _check_unpaid_limit(
     limit = state.spec.unpaid_limit
     if not is_new or limit is None or origin is UNSET or not unpaid_tickets(after):
         return
+    # A provisional order exceeded its network's allowance, and may only be held briefly.
     if origin.provisional and after.status is RegistrationStatus.CONFIRMED:
         yield "a provisional order is confirmed at once"
     network_limit = network_allowance(spec, limit, provisional=origin.provisional is True)
@@ -184,8 +186,10 @@ def check_application_answers(facts: Iterable[NumberedFact], notices: Iterable[N
         is_answer = fact.reason == APPROVED or fact.kind is FactKind.REGISTRATION_DECLINED
         if registration is None or not is_answer:
             continue
-        if registration.id in was_approved and (was_approved[registration.id] or fact.reason != APPROVED):
+        is_approval = fact.reason == APPROVED
+        reverses_decline = is_approval and was_approved.get(registration.id) is False
+        if registration.id in was_approved and not reverses_decline:
             yield f"the application {registration.id} got a second answer"
-        was_approved[registration.id] = fact.reason == APPROVED
+        was_approved[registration.id] = is_approval
         if (count := notice_counts[numbered.partition, numbered.seq, registration.person]) != 1:
             yield f"the applicant of {registration.id} got {count} notices of the answer"

@@ -302,6 +302,7 @@ def real_time_order_violations(history: History) -> Iterator[str]:
 def unfair_results(history: History) -> Iterator[str]:
     """Check that no order fares better than an earlier one for the same tickets, unless seats were freed."""
     cancels = [cancel for cancel in history.attempts if cancel.kind is Kind.CANCEL]
+    # An event is `exclusive` if only this run changed it.
     may_have_unobserved_cancellations = not history.rules.exclusive or any(
         cancel.answer is None for cancel in cancels
     )
@@ -310,8 +311,10 @@ def unfair_results(history: History) -> Iterator[str]:
         (attempt.answer.offset, attempt) for attempt in decided if attempt is not None and attempt.answer
     ]
     by_offset.sort(key=lambda pair: pair[0])
+    # By requested ticket types: the worst result since the last cancellation, and the order that got it.
     worst_results: dict[tuple[str, ...], tuple[int, Attempt]] = {}
     final_status = {row.id: row.status for row in history.ledger or ()}
+    # By requested ticket types: the earliest order that is still waitlisted at the end of the run.
     first_waitlisted: dict[tuple[str, ...], Attempt] = {}
     for offset, attempt in by_offset:
         answer = attempt.answer

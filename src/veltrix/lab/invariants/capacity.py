@@ -188,7 +188,9 @@ class CapacityModel:
         model.rules_version = self.rules_version
         before = model.registrations.get(registration.id)
         spec = model.event.spec
-        must_be_usable = (
+        # Older rules may give places in a cancelled or past time, and a transferred ticket had its place
+        # before.
+        checks_ticket_times = (
             self.rules_version >= Fix.UNIFORM_SALE_CHECKS.since
             and fact.kind is not FactKind.REGISTRATION_RECEIVED
         )
@@ -198,7 +200,7 @@ class CapacityModel:
             _check_seat_priority(model, fact, before, registration),
             wrong_tickets(spec, fact, before, registration),
             wrong_slots(spec, fact, before, registration) if spec.programme else (),
-            unusable_tickets(spec, before, registration, self.now_ms) if must_be_usable else (),
+            unusable_tickets(spec, before, registration, self.now_ms) if checks_ticket_times else (),
             model.codes.count(spec, before, registration),
         ):
             yield f"{where} ({fact.kind}) of {registration.id}: {violation}"
@@ -423,6 +425,7 @@ def _check_seat_priority(
     """Check that a registration gets only seats that are free and that no earlier party has a claim to."""
     need = model.additional_need(before, after)
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED and before is not None:
+        # A transfer has two facts. Remember what the giver releases, to check the recipient's fact next.
         model.transferred = {
             pool: seats - model.need(after).get(pool, 0) for pool, seats in model.need(before).items()
         }
@@ -446,6 +449,7 @@ def _check_seat_priority(
         yield f"gets {need}; taken {model.taken} of {model.capacity}"
     if model.is_reserved_for_draw(need) and fact.reason != DRAWN:
         yield f"gets {need} outside the draw, after it has closed"
+    # A registration is listed if it is on the entry list of the draw.
     if model.is_reserved_for_draw(need) and after.is_listed():
         return  # the draw, not the waitlist, sets the order of the entries on its list
     if fact.kind not in _PROMOTION_FACTS:

@@ -75,6 +75,7 @@ def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryLi
             }
             file = _list_file(fact.event_after.spec, orders, entries)
             draw = fact.event_after.draw
+            # The file's first line counts the entries that were removed before closing, by reason.
             if draw and draw.removals:  # `DrawAudit` checks the sum of these counts
                 file = f"removed {','.join(str(draw.removals[removal]) for removal in Removal)}\n{file}"
             lists[fact.event] = ClosedEntryList(file, entries)
@@ -84,7 +85,8 @@ def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryLi
 def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping[str, Registration]) -> str:
     """Build the list file: free seats, seats taken outside the draw, and each entry's request, per pool."""
     pools_of = {ticket_type.key: ticket_type.pools for ticket_type in spec.ticket_types}
-    ticket_pools = {pool for ticket in spec.ticket_types if ticket.addon_to is None for pool in ticket.pools}
+    non_addon_types = [ticket_type for ticket_type in spec.ticket_types if ticket_type.addon_to is None]
+    ticket_pools = {pool for ticket_type in non_addon_types for pool in ticket_type.pools}
     capacities = Counter({pool.key: pool.capacity for pool in spec.pools if pool.key in ticket_pools})
     seated_tickets = [
         ticket for order in orders if order.status in SEATED for ticket in order.items if ticket.has_place

@@ -99,6 +99,7 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
                 paid |= orders
             else:
                 unpaid |= orders
+    # A `withheld` invoice is issued only on a new request, as after a restore that may have lost it.
     awaiting_invoice = {
         order_awaiting_invoice(registration)
         for registration in registrations
@@ -121,6 +122,7 @@ def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[
 
 
 def _balance_minor(documents: Iterable[Invoice]) -> int:
+    """Return the invoices minus the credit notes. A document that `cancels` another is a credit note."""
     return sum((-1 if document.cancels else 1) * document.total_minor() for document in documents)
 
 
@@ -171,6 +173,7 @@ def _paid_minor(registration: Registration) -> int:
 def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice, ...]) -> Iterator[str]:
     """Report tickets newly added to an invoice that have no holder and for which no money is retained."""
     already_invoiced = {number for line in _current_lines(earlier_invoices) for number in line.ticket_numbers}
+    # A ticket counts as sold if a fee was kept for it, if it was transferred, or if it has its place.
     sold = {
         ticket.number
         for ticket in registration.items

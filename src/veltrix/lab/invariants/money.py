@@ -147,6 +147,7 @@ def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registrat
         return ""
     if before is None or state.events[numbered.fact.event].has_begun(numbered.log_time_ms):
         return ""
+    # `held_until_ms` marks an unpaid add-on, which has a hold of its own.
     price_minor = sum(
         ticket.price_minor for ticket in before.items if ticket.has_place and ticket.held_until_ms is None
     )
@@ -173,6 +174,7 @@ def _check_refund_terms(state: _ReplayState, numbered: NumberedFact, before: Reg
         if is_purchase and len(promised) != len(event_percents):
             return f"{event_percents} was promised, not {promised}"
         return ""
+    # A buyer's own booking of several occurrences may be a course.
     if after.booking and after.source is Source.PUBLIC and state.events[numbered.fact.event].series:
         return ""  # in a partly paid course, the first occurrences bear the whole fee
     percent = max((step.percent for step in promised if numbered.log_time_ms < step.until_ms), default=0)

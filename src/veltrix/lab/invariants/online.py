@@ -173,6 +173,9 @@ def _withheld_refund_minor(registration: Registration) -> int:
     )
     if registration.payment is UNSET or has_no_refund_decision:
         return 0
+    # After a change to a cheaper ticket type, the organizer keeps `downgrade_fee_minor`, and has yet to
+    # decide about `downgrade_minor`. `promised_minor` is the refund that is guaranteed while a cancellation
+    # fee is undecided.
     retainable_minor = 0
     for ticket in registration.items:
         retainable_minor += (ticket.downgrade_fee_minor or 0) + (ticket.downgrade_minor or 0)

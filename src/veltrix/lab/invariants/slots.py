@@ -64,7 +64,8 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
         row = item.slots
         if row and row.key == key and int(number) not in row.closed:
             row_start = int(item.time[:2]) * 60 + int(item.time[3:])  # the time is "HH:MM"
-            first = row_start + row.offset_minutes(row.position(int(number)))
+            earlier_slot_count = row.position(int(number))
+            first = row_start + row.offset_minutes(earlier_slot_count)
             return {(row.day or item.day, minute) for minute in range(first, first + row.minutes)}
     return set()
 

@@ -21,6 +21,7 @@ def unusable_tickets(
 
     New tickets are allowed in past periods, because organizers record past visits.
     """
+    # `kind` combines ticket type and slot, so a ticket that changes either of them counts as new.
     existing = {(ticket.number, ticket.kind) for ticket in before.active_tickets()} if before else set()
     already_seated = {(ticket.number, ticket.kind) for ticket in _seated_tickets(before)}
     for ticket in _seated_tickets(after):

@@ -425,6 +425,8 @@ def _attempt(number: int, request: Request) -> Attempt:
         outcome, answer, detail = read_answer(request.status, request.body)
     if outcome is Outcome.UNDECIDED and request.decided_status:
         final_outcome, answer, detail = read_answer(request.decided_status, request.decided_body)
+        # A decision that was fetched only after the run completes the history, but the request still counts
+        # as unanswered.
         was_polled_during_run = request.decided_ns is not None
         if was_polled_during_run or final_outcome is Outcome.WRONG:
             outcome = final_outcome

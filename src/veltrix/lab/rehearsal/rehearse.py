@@ -85,7 +85,9 @@ class Rehearsal:
         if fault.is_total_outage:
             return []
         usual_per_s = max(self.rate_per_s * _BROWSER_SHARE, 0 if fault.with_buyers else _BROWSERS_MIN_PER_S)
-        return [max(self.browsers_per_s, usual_per_s) - usual_per_s / 2, usual_per_s / 2]
+        paying_per_s = usual_per_s / 2
+        total_per_s = max(self.browsers_per_s, usual_per_s)
+        return [total_per_s - paying_per_s, paying_per_s]
 
 
 @dataclass(slots=True)
@@ -143,14 +145,14 @@ async def rehearse(
     report_status("waiting until all is ready")
     await wait_until_ready(cluster)
     context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.nodes_of(Kind.PROCESSING)), stage.provider)
-    is_early = cluster.plan.has_early_failover
-    if is_early and fault.follows_failover:
+    has_early_failover = cluster.plan.has_early_failover
+    if has_early_failover and fault.follows_failover:
         await arm(cluster)
     if fault.prepare is not None:
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
         await wait_until_ready(cluster)
-    if is_early:
+    if has_early_failover:
         report_status("early failover stays suspended" if fault.follows_failover else "arming early failover")
         await arm(cluster, keeps_suspension=fault.follows_failover)
     fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)

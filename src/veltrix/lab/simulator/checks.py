@@ -193,7 +193,7 @@ async def check_run(
             excused,
             confirmed_by_organizer=_confirmed_by_organizer(exchanges),
         )
-    if cluster.invitees:
+    if cluster.invitees:  # only runs with courses have invitees
         violations += await _check_courses(run)
     if entry_lists := closed_entry_lists(run.facts):
         violations += await _check_draws(run, entry_lists)
@@ -250,6 +250,7 @@ def wrong_entry_lists(exchanges: Sequence[Exchange], lists: Mapping[str, ClosedE
         if entry.event in lists and link_in(entry) is not None
     }
     for event, entry_list in lists.items():
+        # An entry whose address was `corrected` no longer has the address of its request.
         mailboxes = Counter(
             emails[entry_id].partition("+")[0]
             for entry_id, order in entry_list.entries.items()
@@ -330,6 +331,7 @@ def _refunded_after_cancellation(exchanges: Iterable[Exchange], cancelled: Mappi
 
 async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[int, int]:
     """Return by how much each accepted command changes the money of its event, by its offset."""
+    # `own_seq` is the number of the fact that is the command's own result.
     accepted = {decision.offset for decision in records.decisions if decision.own_seq is not None}
     log = await _all_records(run.cluster.engines.log, records.partition)
     facts = {fact.seq: fact.fact for fact in records.facts}
@@ -417,8 +419,10 @@ def _transferred_links(run: FinishedRun) -> dict[str, int]:
     """Return the links of registrations that were transferred, with the offset of the transfer."""
     transfers: dict[str, int] = {}
     for fact in run.facts:
-        is_whole = fact.fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.fact.ticket_number is None
-        if is_whole and fact.fact.registration is not None:
+        transfers_whole_registration = (
+            fact.fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.fact.ticket_number is None
+        )
+        if transfers_whole_registration and fact.fact.registration is not None:
             transfers.setdefault(fact.fact.registration.id, fact.offset)
     links: dict[str, int] = {}
     for exchange in run.exchanges:

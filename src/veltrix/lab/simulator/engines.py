@@ -58,6 +58,8 @@ class Engines:
 
 
 T = TypeVar("T")
+# The methods of the stores and the payment provider that change nothing. If the response is lost, they raise
+# `Unavailable`, whereas all other methods raise `OutcomeUnknown`.
 _READ_METHODS: Final = frozenset(
     {"look", "refunds", "check"}  # the payment provider
     | {"document", "documents", "latest", "due", "next_due", "cursors", "states", "rows", "registrations_of"}

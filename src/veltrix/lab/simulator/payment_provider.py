@@ -11,7 +11,7 @@ from itertools import count
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.ports.errors import OutcomeUnknown, Rejected
 from veltrix.ports.payment_books import KnownPayment, Payout, PayoutState, WithoutBalance
-from veltrix.ports.payment_books import Page as Books
+from veltrix.ports.payment_books import Page as ResultPage
 from veltrix.ports.payment_provider import (
     CheckoutRequest,
     Movement,
@@ -159,30 +159,30 @@ class SimulatedProvider(WithoutBalance):
         """Return the Veltrix payment id, which is the whole body of a simulated webhook."""
         return body.decode().strip('"')
 
-    async def payouts(self, account: ProviderAccount, after: str = "") -> Books[Payout]:
+    async def payouts(self, account: ProviderAccount, after: str = "") -> ResultPage[Payout]:
         """Return a single payout that covers all movements, if there are any."""
         movements = [movement for name in self.pages for movement in self._movements_of(name)]
         if not movements:
-            return Books([])
-        return Books([await self.payout(account, "po_1")])
+            return ResultPage([])
+        return ResultPage([await self.payout(account, "po_1")])
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
         movements = [movement for name in self.pages for movement in self._movements_of(name)]
         sum_minor = sum(movement.amount_minor - movement.fee_minor for movement in movements)
         return Payout(payout, PayoutState.DONE, sum_minor, movements[0].currency, 0)
 
-    async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Books[Movement]:
+    async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> ResultPage[Movement]:
         """Return the movements of one payment page, and the cursor of the next."""
         page_ids = list(self.pages)
         index = int(after or 0)
         next_cursor = str(index + 1) if index + 1 < len(page_ids) else ""
-        return Books(list(self._movements_of(page_ids[index])) if page_ids else [], next_cursor)
+        return ResultPage(list(self._movements_of(page_ids[index])) if page_ids else [], next_cursor)
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
-    ) -> Books[KnownPayment]:
+    ) -> ResultPage[KnownPayment]:
         """Return all completed payments, ignoring the time range."""
-        return Books(
+        return ResultPage(
             [
                 KnownPayment(
                     page_id,
@@ -230,8 +230,17 @@ class SimulatedProvider(WithoutBalance):
         paid = page.state is ProviderPaymentState.PAID
         url = f"https://pay.example/{payment}" if page.state is ProviderPaymentState.OPEN else ""
         paid_minor = page.opening.amount_minor if paid else 0
-        settlement = page.fee_minor, page.disputed, page.withdrawn_minor, page.refunded_minor
-        return ProviderPayment(payment, page.state, url, payment, paid_minor, *settlement)
+        return ProviderPayment(
+            payment,
+            page.state,
+            url,
+            reference=payment,
+            paid_minor=paid_minor,
+            fee_minor=page.fee_minor,
+            disputed=page.disputed,
+            withdrawn_minor=page.withdrawn_minor,
+            refunded_minor=page.refunded_minor,
+        )
 
     def _raise_if_busy(self) -> None:
         if self.busy or buggify("provider.busy"):

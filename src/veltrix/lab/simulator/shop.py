@@ -140,7 +140,8 @@ class Shop:
             return False
         unpaid_check_ids = _waiting_for_payment(registrations)
         for check in await self.stored_documents.due("invoice_check", until_ms, sys.maxsize):
-            if check.due_ms <= now_ms + limits.INVOICE_DEBOUNCE_S * 1000 or check.id not in unpaid_check_ids:
+            is_imminent = check.due_ms <= now_ms + limits.INVOICE_DEBOUNCE_S * 1000
+            if is_imminent or check.id not in unpaid_check_ids:
                 return False
         due_payments = await self.stored_documents.due("online_payment", until_ms, _DUE_PAYMENTS_MAX)
         paid_ids = {payment.payment for payment in self.payments()}

@@ -96,6 +96,7 @@ def _check_broker(config: Config, node: Node) -> Iterator[Finding]:
         )
         return
     settings = node.settings
+    # Kafka 4.0 removed these two settings.
     if "inter.broker.protocol.version" in settings or "zookeeper.connect" in settings:
         yield danger(
             "kafka_version",
@@ -163,8 +164,9 @@ def _check_access(node: Node, name: str) -> Iterator[Finding]:
     )
     unencrypted = []
     for listener in settings.get("listeners", "").split(","):
-        protocol, _, address = listener.partition("://")
-        is_encrypted = "SSL" in protocols.get(protocol, protocol)
+        listener_name, _, address = listener.partition("://")
+        # A listener that is not in the map is named after its protocol.
+        is_encrypted = "SSL" in protocols.get(listener_name, listener_name)
         binds_all_interfaces = address.startswith(":")
         if not is_encrypted and (remote_endpoints([address]) or binds_all_interfaces):
             unencrypted.append(listener)

@@ -269,7 +269,9 @@ def _check_statement_timeouts(server: Server) -> Iterator[Finding]:
 
 
 def count_connected_processes(servers: Sequence[Server]) -> int:
-    return len({session for server in servers if server.primary for session, _, _ in server.sessions})
+    """Count the distinct application names among the sessions of the primaries."""
+    sessions = [session for server in servers if server.primary for session in server.sessions]
+    return len({application_name for application_name, _, _ in sessions})
 
 
 def judge_pools(

@@ -104,6 +104,7 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
     with DataDirectoryLock(data.path):
         _check_target(data, backup)  # again, now that nobody else writes there
         data.mark_restoring(backup.marker)
+        # Remove the databases with their -wal and -shm files, but no hidden files.
         for stale in data.path.glob("[!.]*.db*"):
             stale.unlink()
         files = backup.files()
@@ -134,6 +135,7 @@ def _is_copied(data: DataDirectory, backup: _Backup) -> bool:
 
 def _check_target(data: DataDirectory, backup: _Backup) -> None:
     """Raise `Mismatch` if the copy would replace data, or the key of another deployment."""
+    # A marker that names no `backup` is from a manual restore, or from version 0.1.0.
     marker = data.restoring
     if (
         marker is not None

@@ -22,14 +22,15 @@ if TYPE_CHECKING:
 async def recover_bookings(session: RestoreSession) -> None:
     """Recreate the lost records and jobs. The services complete any remaining work after they start."""
     features = session.features
+    # By organizer and booking id: the id of the booking's registration in each event.
     bookings = defaultdict[tuple[str, str], dict[str, str]](dict)
     passes, orders_by_visit = list[tuple[str, Registration]](), dict[str, Registration]()
     with suppress(DecryptionError):  # expected after `--new-keys`, and reported separately
         async for event, registration in orders_of_all_events(session.foundation.ports.queries):
             if event.spec.series is not None:
                 await features.series.rebooking.resume(registration, event)
-            is_replacement = registration.account and registration.account.origin
-            if registration.booking and not is_replacement:
+            is_from_rebooking = registration.account and registration.account.origin
+            if registration.booking and not is_from_rebooking:
                 # Keep the first per event; later ones are transfers.
                 bookings[event.organizer, registration.booking].setdefault(event.id, registration.id)
             if registration.pass_state:

@@ -66,6 +66,8 @@ class Comparison:
                     self.audit_entries.append(record)
                     entry, document = record.value, record.document
                     origin = Origin(document.created_ms, entry.name)
+                    # Index the entry by the first part of its target, and by "" for `origin` calls that name
+                    # no target. `setdefault` keeps the newest entry.
                     for target in (entry.target.partition("/")[0], ""):
                         self._origins.setdefault((organizer, entry.operation, document.event, target), origin)
 
@@ -74,15 +76,19 @@ class Comparison:
         return max(self._origins.get((organizer, name, event, target), Origin()) for name in operations)
 
     def origin_of_command(self, envelope: Envelope, operation: str) -> Origin:
-        """Return the command's time, and the author of the operation whose request ended next."""
+        """Return the command's time and its likely author.
+
+        A command does not name its author. An audit entry is written when its request ends, so the author is
+        taken from the first entry of `operation` that follows the command.
+        """
         sent_ms = envelope.stamp_ms or 0
-        ends = (
+        following_entries = (
             Origin(entry.document.created_ms, entry.value.name)
             for entry in self.audit_entries
             if (entry.value.operation, entry.document.organizer) == (operation, envelope.organizer)
             and 0 <= entry.document.created_ms - sent_ms <= limits.WAIT_MAX_S * 1000
         )
-        return Origin(sent_ms, min(ends, default=Origin()).by)
+        return Origin(sent_ms, min(following_entries, default=Origin()).by)
 
     def removal(
         self, organizer: str, text: str, repeat: Callable[[], Awaitable[object]], origin: Origin

@@ -43,7 +43,8 @@ async def removed_members(comparison: Comparison) -> AsyncIterator[LaterChange]:
         ]
         owner_changes = [change for member, change in changes if member.role is Role.OWNER]
         repeated = [change for change in owner_changes if change and not change.skipped]
-        if repeated and len(repeated) == len(owner_changes):
+        affects_every_owner = len(repeated) == len(owner_changes)  # an unchanged owner has the entry None
+        if repeated and affects_every_owner:
             latest = max(repeated, key=lambda change: change.origin)
             latest.skipped = "the last owner"
         for _, change in changes:
@@ -60,6 +61,7 @@ def _member_change(comparison: Comparison, member: Member, later: Member | None)
         origin = comparison.origin(organizer, "removeMember", target=member.id)
         return comparison.removal(organizer, f"remove {name}", partial(_remove, comparison, member), origin)
     limited = member
+    # Take the later role only if it lacks a permission of the restored role, so that no promotion is copied.
     if not all(has_scope(key_of(later), scope) for scope in key_of(member).scopes):
         limited = replace(limited, role=later.role)
     if later.events:  # no events would mean all events

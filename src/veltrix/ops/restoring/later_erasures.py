@@ -61,6 +61,7 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
 
 
 def _read_erasures(path: Path, after: int = -1, before: int = _MAX_ROW_ID) -> dict[str, bytes]:
+    # Preselect the records that contain the command's name. Decoding then removes accidental matches.
     query = f"SELECT value FROM records WHERE instr(value, CAST('{KIND_OF[ErasePerson]}' AS BLOB))"  # noqa: S608 - a constant
     records = {}
     for (record,) in query_file(path, log.KIND, "records", f"{query} AND id > {after} AND id < {before}"):
@@ -109,6 +110,7 @@ async def find_people_to_erase(erasures: Sequence[Envelope], session: RestoreSes
     subjects = list["DataSubject"]()
     for event_id in {erasure.event for erasure in erasures}:
         view = await session.foundation.ports.queries.event(event_id)
+        # `hash_key` is the key with which the event hashes addresses.
         if view is None or not await session.foundation.ports.vault.existing([view.event.hash_key]):
             continue  # the event is newer than the backup
         cached_event = await session.foundation.event_cache.latest(event_id)
@@ -132,6 +134,7 @@ async def _addresses(session: RestoreSession, event: Event) -> AsyncIterator[str
     """Yield the e-mail addresses of an event's contacts, attendees and invitees."""
     ports = session.foundation.ports
     async for page in registration_pages(ports.queries, Filter(event.id), limits.PAGE_MAX_ROWS):
+        # A payload without an owner holds invoice data.
         payloads = [payload for registration in page for payload, owner in payloads_of(registration) if owner]
         for person in filter(None, await decrypt_payloads(ports.vault, event.id, payloads)):
             for individual in (person, *person.attendees):

@@ -51,7 +51,10 @@ async def later_suppressions(comparison: Comparison) -> AsyncIterator[LaterChang
 
 
 async def _suppression_pages(comparison: Comparison, organizer: str) -> AsyncIterator[Sequence[Suppression]]:
-    """Yield the later state's suppressions, and the refusals that were lifted since the backup."""
+    """Yield the later state's suppressions, and those that were lifted since the backup.
+
+    A lifted unsubscription or complaint is applied again, because a thief may have lifted it.
+    """
     read = partial(surviving(comparison.later.notification_settings).suppressions, organizer)
     async for page in read_pages(read, None, lambda each: (each.address, each.category)):
         yield page
@@ -88,10 +91,10 @@ async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChang
             time = format_timestamp(later_order.changed_ms)
             if not (person and later):
                 continue
-            times = _withdrawals(person, later, event.spec.form, order.changed_ms, time)
-            if times:
-                text = f"withdraw the consent to {', '.join(times)} in {order.id}"
-                repeat = partial(_withdraw, comparison.session, order.id, ticket, person, times)
+            withdrawal_times = _withdrawals(person, later, event.spec.form, order.changed_ms, time)
+            if withdrawal_times:
+                text = f"withdraw the consent to {', '.join(withdrawal_times)} in {order.id}"
+                repeat = partial(_withdraw, comparison.session, order.id, ticket, person, withdrawal_times)
                 yield LaterChange(event.organizer, text, repeat)
 
 
@@ -119,9 +122,13 @@ def _withdrawals(
 
 
 async def _withdraw(
-    session: RestoreSession, order_id: str, ticket: int | None, person: Person, times: dict[str, str]
+    session: RestoreSession,
+    order_id: str,
+    ticket: int | None,
+    person: Person,
+    withdrawal_times: dict[str, str],
 ) -> None:
-    for key, time in times.items():
+    for key, time in withdrawal_times.items():
         withdraw_consent(person, key, time)
     # Earlier steps of the restore may have changed the order's version.
     if order := await session.foundation.ports.queries.registration(order_id):
@@ -134,7 +141,9 @@ async def erased_people(comparison: Comparison) -> AsyncIterator[LaterChange]:
         envelope = decode_command(record)
         assert isinstance(envelope.body, ErasePerson), "only erasures are read"
         view = await queries.event(envelope.event)
-        orders = await queries.registrations(Filter(envelope.event, person=envelope.body.person), -1, 1)
+        orders = await queries.registrations(
+            Filter(envelope.event, person=envelope.body.person), after=-1, limit=1
+        )
         who = f"a person of order {orders[0].id}" if orders else "a person"
         text = f"erase {who} in {view.event.spec.slug if view else envelope.event}"
         origin = comparison.origin_of_command(envelope, "erasePerson")

@@ -96,7 +96,11 @@ async def take_precautions(foundation: Foundation, rules_version: int) -> None:
 
 
 async def begin_id_range(session: RestoreSession) -> None:
-    """Give the coming facts other ids than lost facts with the same numbers. Must precede any command."""
+    """Start a new range of fact ids. Must run before any command.
+
+    Facts are numbered without gaps, so new facts reuse the numbers of the facts that the restore has lost.
+    The new range keeps their ids distinct from those of the lost facts.
+    """
     ports = session.foundation.ports
     heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
     last_seqs = [head.next_seq - 1 if head else 0 for head in heads]
@@ -104,7 +108,11 @@ async def begin_id_range(session: RestoreSession) -> None:
 
 
 async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSession) -> None:
-    """Move the start of the lost period back to the oldest outdated database. A time of 0 is unknown."""
+    """Let the lost period begin earlier if a restored database is older than the ledger.
+
+    `outdated_since_ms` has, for each such database, the time after which its changes are missing, or 0 if
+    that time is unknown. The earliest known time becomes the start of the lost period.
+    """
     restores = session.foundation.stores.restores
     if restore := await restores.last():
         since_ms = min(filter(None, [restore.lost_from_ms, *outdated_since_ms]))
@@ -221,6 +229,8 @@ async def _save_restore(foundation: Foundation) -> Restore:
     heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
     backup_ms = max((head.log_time_ms for head in heads if head), default=0) or now_ms
     previous = await foundation.stores.restores.last()
+    # The previous restore is recent, so its lost bank transfers may still be unrecorded. Its `backup_ms`
+    # therefore stays in force.
     if previous is not None and now_ms < previous.holds_until_ms:
         # An interrupted run has made decisions itself, so only its record has the time of the backup.
         from_ms = backup_ms if previous.is_complete else min(backup_ms, previous.lost_from_ms)
@@ -251,6 +261,8 @@ async def _adopt_rules(foundation: Foundation, partition: int, version: int) -> 
 
 async def _mark_restored(foundation: Foundation, view: EventView, restore: Restore) -> None:
     if await foundation.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
+        # Lost orders may have used ticket numbers, so skip a range that depends on the time since the event's
+        # creation or last restore. The resulting fact names the first number after that range.
         since_ms = max(view.event.created_ms, view.counters.restored_ms)
         numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.tickets_skipped)
         command = MarkRestored(restore.restored_ms, numbers_to_skip)

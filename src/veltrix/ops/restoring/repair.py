@@ -199,6 +199,7 @@ async def repair(stores: Stores, progress: Step, *, notices_outdated: bool = Fal
     log = with_generation_offsets(stores.log)
     report = RestoreReport(generation=stores.log.identity.generation)
     heads_before = {partition: await stores.ledger.head(partition) for partition in stores.partitions}
+    # By partition: the number of the last fact that the notice store, the ledger and the feed know.
     notice_store_seqs = {
         partition: await stores.notices.position(partition) for partition in stores.partitions
     }
@@ -226,6 +227,7 @@ async def repair(stores: Stores, progress: Step, *, notices_outdated: bool = Fal
     for partition, head in heads_after.items():
         previous_head = heads_before[partition]
         report.decided[partition] = head.next_offset - (previous_head.next_offset if previous_head else 0)
+        # The replay has produced fewer facts than were published before the restore.
         if head.next_seq <= feed_seqs[partition]:
             report.reason = (
                 f"fact {feed_seqs[partition]} of partition {partition} was published, but the log ends at "
@@ -334,6 +336,7 @@ async def _wait_until_decided(
             raise Mismatch(get_mismatch() or next(iter(service.failed.values())))
         if len(done) == len(end_offsets):
             return done
+        # The sum has no meaning of its own, but grows whenever a command is decided or a fact is published.
         position = sum(head.next_offset + head.relayed_seq for head in heads.values() if head is not None)
         if position != last_position:
             last_position = position

@@ -249,6 +249,7 @@ async def _run_restore_steps(
     """
     progress("Decrypting", 0, 1)
     report.open_items = await unreadable_data(config)
+    # Keys are missing from the vault, so events may need new keys for hashing addresses.
     if report.open_items and config.clustered:
         await replace_hash_keys(config)
     # A trial restore runs on an isolated copy, and must not contact payment providers.
@@ -354,6 +355,7 @@ async def adopt_log(
                 "veltrix restore"
             )
         ledger_generation = max(generation_of(head.next_offset) for head in heads)
+        # If some partitions already name the new log, an interrupted run has raised the generation.
         min_generation = ledger_generation if identity.topic_id in topic_ids else ledger_generation + 1
         new_identity = LogIdentity(
             identity.topic_id, identity.partitions, max(min_generation, identity.generation)

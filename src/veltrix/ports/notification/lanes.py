@@ -50,6 +50,7 @@ class Lane(NamedTuple):
     @property
     def announcement_wait_ms(self) -> int:
         """How long the lane's mails wait for the retry of an earlier announcement about their order."""
+        # A lower number is more urgent, so tickets and urgent mails do not wait.
         return 0 if self.priority <= Priority.TICKET else limits.MAIL_ORDER_WAIT_MS
 
 

@@ -339,7 +339,7 @@ class Notices(Protocol):
         """Hold every open notice of facts up to `upto_seq`, also those that are recorded later: they become
         unknown with the detail `HELD` and are not claimed. Returns how many are held now.
 
-        For facts that were published before a restore, because their notices may have been sent.
+        This is used for facts published before a restore, because their notices may have been sent.
         """
         ...
 
@@ -429,10 +429,10 @@ class Delivery:
 
 @dataclass(slots=True)
 class AttemptRow:
-    """One attempt. `outcome` is a `channel.SendOutcome`; `code` the status of the answer, if there was one.
+    """One attempt. `outcome` is a `channel.SendOutcome`; `code` the response's status, if any.
 
-    `excerpt` is the first KiB of the answer as text. It is empty for mail, where answers may contain personal
-    data.
+    `excerpt` is the first KiB of the response as text. It is empty for mail, where responses may contain
+    personal data.
     """
 
     number: int

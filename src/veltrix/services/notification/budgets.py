@@ -48,7 +48,7 @@ class MailBudgets:
     async def reserve(self, claimed: Sequence[ClaimedNotice]) -> dict[str, int]:
         """Reserve budget for the mails that fit. Return the delay in ms of each other mail, by notice id."""
         by_target: dict[str, list[Notice]] = {}
-        is_limited = bool(self._budget)
+        is_limited = bool(self._budget)  # a budget without any limit is false
         for claim in claimed:
             if claim.notice.own_account or (is_limited and claim.notice.channel == EMAIL):
                 by_target.setdefault(claim.notice.target, []).append(claim.notice)

@@ -436,8 +436,9 @@ class Dispatcher:
         self, claimed: ClaimedNotice, detail: str, wait_ms: int | None = None, *, expected: bool = False
     ) -> None:
         """Return a notice to the queue without an attempt. An `expected` delay is not logged."""
-        if wait_ms is None:  # back off by the number of claims (`fence`), since no attempt is counted
-            wait_ms = delay_ms((claimed.fence + 1) // 2, self.entropy)
+        if wait_ms is None:  # back off by the number of claims, since no attempt is counted
+            claim_count = (claimed.fence + 1) // 2  # `fence` rises with each claim and with each result
+            wait_ms = delay_ms(claim_count, self.entropy)
             wait_ms = min(wait_ms, round(_REQUEUE_DELAY_MAX_S * 1000))
         self._finish_without_attempt(
             claimed, requeue_result(claimed, detail, self.clock.now_ms(), wait_ms), expected=expected

@@ -125,7 +125,7 @@ class FanOuts:
                     addressees += await payers_of_cancelled_event(
                         self.queries, numbered_fact.fact, registration
                     )
-                notices += await self.maker.for_people(numbered_fact, addressees, notices)
+                notices += await self.maker.for_people(numbered_fact, addressees, planned=notices)
         is_last_page = len(page) < page_size
         if not is_last_page:
             sometimes("fanout.paged")
@@ -142,6 +142,7 @@ class FanOuts:
         event, order = fact.event_after, addressee.registration
         if not (self.presentations and event and event.spec.join_url and changes_only_join_url(fact)):
             return True
+        # An addressee is identified by the key that encrypts their personal data.
         is_contact = addressee.key_id == order.payload.key_id
         ticket_numbers = None if is_contact else own_tickets(order, addressee.key_id, addressee.recipient)
         return bool((await self.presentations.find(event)).for_holder(event, order, ticket_numbers).join_url)

@@ -203,6 +203,7 @@ class NoticeDataLoader:
             _decrypt_notice_data(item.notice, data, keys) if isinstance(data, _EncryptedNoticeData) else data
             for item, data in zip(claimed, encrypted, strict=True)
         ]
+        # `person.combined` is the hash of the recipient's mailbox if that was over its mail limit.
         for index, data in enumerate(loaded):
             if isinstance(data, NoticeData) and data.person.combined and await self._is_combined(data):
                 loaded[index] = NoMessage(NoticeStatus.SUPPRESSED, "a combined mail leads to their tickets")
@@ -614,6 +615,7 @@ def _decrypt_notice_data(
     result.previous_holder, result.rebooked_buyer = data.previous_holder, data.rebooked_buyer
     if data.mentioned_payloads:
         result.names = dict(_names(data, notice.event, keys))
+        # `of_contact` means that the former contact made the transfer, and not the ticket's attendee.
         result.giver_key_id = (
             data.former_contact_key_id
             if data.former_contact_key_id and person.of_contact
@@ -715,6 +717,7 @@ def _is_unannounced(released: Registration) -> bool:
     """Whether an online order ended before its request to pay was due, as when the buyer corrects it."""
     is_online = released.payment is not UNSET and released.payment.method is PaymentMethod.ONLINE
     is_early = released.changed_ms - released.decided_ms < limits.PAYMENT_REQUEST_DELAY_MS
+    # An invoice, an approval or a draw entry would have caused a mail of its own.
     return is_online and is_early and not (released.invoices or released.approved or released.entry)
 
 
@@ -747,7 +750,8 @@ def _why_no_payment_request(hold_fact: Fact, registration: Registration, event: 
         return NOTHING_TO_PAY
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= now_ms:
         return "the time to pay has passed"
-    if not hold_fact.registration.find_item(registration.tickets_and_donations(with_ended=True)[-1].number):
+    newest_ticket = registration.tickets_and_donations(with_ended=True)[-1]
+    if not hold_fact.registration.find_item(newest_ticket.number):
         return "a ticket was added since, with its own request"
     return ""
 

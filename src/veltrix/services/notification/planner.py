@@ -490,6 +490,7 @@ class Planner:
             await self._plan_payment_reminder(numbered, registration, planned)
         if people:
             return
+        # A fact without individual addressees may concern everybody at the event.
         kind = fan_out(fact)
         if kind is not None:
             planned.jobs.append(

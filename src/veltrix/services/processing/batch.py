@@ -285,6 +285,7 @@ def forget_touched(state: PartitionState, max_events: int) -> None:
             loaded_registration = event.registrations.get(registration_id)
             if loaded_registration is None or not stays_loaded(loaded_registration):
                 event.registrations.pop(registration_id, None)
+    # Evict the oldest event that is quick to load again, or else the oldest of all.
     while len(state.events) > max_events:
         quick_to_load = (key for key, event in state.events.items() if not (event and event.is_slow_to_load))
         del state.events[next(chain(quick_to_load, state.events))]

@@ -50,7 +50,7 @@ class _CorrectionState:
     requested_time_ms: int | None = None
     """The time that the pending correction requests."""
     ahead_ms: int | None = 0
-    """The error by which holds must still be corrected, or None if no holds are left to correct.
+    """How far log time was ahead when the holds to correct were created, or None if no such holds are left.
 
     It starts as 0, "unknown", because a previous process may have stopped in the middle of a correction.
     """
@@ -126,7 +126,7 @@ class TimeCorrection:
             return 0
         command_count = 0
         ahead_ms = head.log_time_ms - self.clock.now_ms()
-        if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_stuck(state, head):
+        if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_log_time_stuck(state, head):
             await self._correct(partition, state, ahead_ms)
             command_count = 1
         state.next_offset = head.next_offset
@@ -154,7 +154,7 @@ class TimeCorrection:
         _log.warning("clock_wrong", partition=head.partition, ahead_s=ahead_s)
         return True
 
-    async def _is_stuck(self, state: _CorrectionState, head: PartitionHead) -> bool:
+    async def _is_log_time_stuck(self, state: _CorrectionState, head: PartitionHead) -> bool:
         """Whether log time stands still despite new commands, because the log's or a sender's clock is
         slow.
         """

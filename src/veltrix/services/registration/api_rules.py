@@ -48,6 +48,7 @@ def apply_api_rules(
         masked = with_masked_ibans(operation) if operation.masks_ibans else operation
         by_route[operation.method, operation.path] = masked
     for (method, path), operation in by_route.items():
+        # `accepts` is a response type that clients may send back as the body, with its read-only fields.
         if operation.accepts and operation.body:
             read_before = by_route["GET", path] if method in _EDIT_METHODS else None
             by_route[method, path] = _with_ignored_fields(operation, read_before, body_max_bytes)

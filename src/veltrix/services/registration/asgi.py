@@ -204,6 +204,8 @@ class App:
         """Wait for the request's turn, unless it is for a static file. Return whether it may start."""
         if route in _STATIC_ROUTES:
             return True
+        # The intake groups waiting requests by event. A landing page may have only a slug, so its path stands
+        # for the event.
         event = scope["path"] if route in _LANDING_ROUTES else params.get("event", "")
         stage = _stage(scope, route) if is_non_order else Stage.ORDER
         return await self._intake.wait_to_be_read(stage, route, event)

@@ -514,6 +514,7 @@ def _success_headers(operation: Operation, status: int) -> dict[str, Any]:
         "Idempotent-Replayed": operation.accepts_idempotency_key and status != 202,
         "Idempotency-Key": operation.accepts_idempotency_key and not operation.returns_key_in_body,
         "Preference-Applied": operation.awaits_decision,
+        # With `accepts`, clients may send a response back as the body, with its read-only fields.
         "Ignored-Fields": operation.accepts and operation.body,
     }
     names = [name for name, applies in header_applies.items() if applies]

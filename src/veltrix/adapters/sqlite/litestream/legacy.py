@@ -134,6 +134,7 @@ class TolerantLitestream(Litestream):
 
     def uploads(self, name: str) -> set[Upload]:
         uploads = super().uploads(name)
+        # A failed upload ends its session, so only the newest file of each level can be incomplete.
         newest = {upload.level: upload for upload in sorted(uploads)}
         return uploads - {upload for upload in newest.values() if not is_complete(self.files[name], upload)}
 

@@ -51,8 +51,10 @@ class Replicator:
         self._replica = replica
         self._on_superseded = on_superseded
         self._uploader: _Uploader | None = None
+        """The uploader of the last successful round, whose session the trial restores use."""
         self._stopping = threading.Event()
         self._abandoned = False
+        """Whether `stop` has given up waiting for the final upload."""
         self._thread = threading.Thread(target=self._run, name="replicator", daemon=True)
 
     def start(self) -> None:
@@ -109,7 +111,8 @@ class Replicator:
             except (PortError, sqlite3.Error, OSError) as error:
                 self.status.error = str(error)
             self.first_round_done.set()
-            if time.monotonic() - began_s > _REPLICA_RETRY_MAX_S:
+            has_run_long = time.monotonic() - began_s > _REPLICA_RETRY_MAX_S
+            if has_run_long:
                 pause_s = backoff_s = REPLICA_RETRY_S
             self._stopping.wait(pause_s)
 

@@ -142,6 +142,7 @@ def _charged(registration: Registration, *, takes_place: bool, in_part: bool) ->
     }
     lost = [ticket for ticket in own if ticket.number not in charged]
     charged |= _undecided(registration, lost, sum(charged.values()), in_part=in_part)
+    # A free ticket is listed with a charge of zero, but a cancelled ticket with a fee of zero is left out.
     return [
         (ticket, charged[ticket.number])
         for ticket in own

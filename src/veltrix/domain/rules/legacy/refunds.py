@@ -247,10 +247,10 @@ def coin_minor(currency: str) -> int:
     )
 
 
-def part_minor(price_minor: int, some: int, of: int, currency: str) -> int:
-    """Return the fraction `some / of` of a price, rounded up to an amount that providers can move."""
+def part_minor(price_minor: int, numerator: int, denominator: int, currency: str) -> int:
+    """Return a fraction of a price, rounded up to an amount that providers can move."""
     coin = coin_minor(currency)
-    coins = -(-price_minor * some // (of * coin))  # division that rounds up
+    coins = -(-price_minor * numerator // (denominator * coin))  # division that rounds up
     return min(price_minor, coins * coin)
 
 

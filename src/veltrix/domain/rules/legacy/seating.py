@@ -82,6 +82,8 @@ def must_queue_where_short(
     competing = [other for other in heads if any(pool in pools for pool, _ in other)]
     if strict and any(_lacks_seats(other, pools, free) for other in competing):
         return True
+    # A party is due for promotion if it fits and, on a strict waitlist, nobody is ahead of it.
+    # `heads[other][0]` is the party's arrival number.
     return any(
         has_room(free, other) and not (strict and _parties_ahead(heads, other, heads[other][0], free))
         for other in competing

@@ -145,12 +145,12 @@ class AttendanceReader:
             payment = Meaning.UNPAID
             attendance.warnings.append(_fault(unpaid_field, "not_paid", unmapped))
         default_arrangement = self._options.arrangement
-        partial = None
+        partial_amount = None
         if not cancelled_field:
-            partial = self._partial_payment(cells, status, attendance.ticket_count, event_price)
-        if partial:
+            partial_amount = self._partial_payment(cells, status, attendance.ticket_count, event_price)
+        if partial_amount:
             attendance.arrangement = Arrangement.PAY_LATER
-            attendance.partial_amount = partial
+            attendance.partial_amount = partial_amount
             attendance.amount_text = cells["paid"]
             attendance.warnings = [warning for warning in attendance.warnings if warning.code != "not_paid"]
             attendance.warnings.append(_fault("paid", "rest_due", cells))
@@ -166,6 +166,8 @@ class AttendanceReader:
         elif payment is Meaning.FREE:
             attendance.arrangement = Arrangement.FREE
         elif payment is None or default_arrangement is Arrangement.PAY_LATER:
+            # The organizer's default applies to a row that says nothing about payment. An unpaid row gets the
+            # default only if that is "pay later", and otherwise keeps the event's payment terms.
             attendance.arrangement = default_arrangement
         owes_nothing = payment in (Meaning.PAID, Meaning.FREE) and not attendance.partial_amount
         if self._columns_are_guessed and event_price and attendance.arrangement and owes_nothing:

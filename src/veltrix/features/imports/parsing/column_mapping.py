@@ -225,7 +225,7 @@ class HeadingMatcher:
                 fits = not cells or most_match(lambda cell: is_status_value(cell, self._meanings), cells)
             elif name == "email":
                 fits = not row_count or most_match(lambda cell: "@" in cell, cells)
-            else:
+            else:  # whatever its heading, a column that has only names of ticket types is the ticket column
                 name = "categories"
                 fits = bool(cells) and all(self.is_ticket_type(cell) and not cell.isdigit() for cell in cells)
             if fits and name not in present_fields(fields):

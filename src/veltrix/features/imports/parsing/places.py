@@ -15,6 +15,7 @@ from veltrix.formats.formatting.pasted_text import plain_text
 from veltrix.foundation.spreadsheets.file_overview import ReaderFault
 
 _LABELS: Final = frozenset({"row", "seat", "reihe", "platz", "rang", "place"})
+_DATE_CHARS: Final = len("YYYY-MM-DD")
 _ISO_DAY: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt ]")
 
 
@@ -34,36 +35,31 @@ class PlaceNames:
 
         An unknown or ambiguous name is omitted, and reported in `warnings`.
         """
-        matching_keys = {}
-        resolved = {}
-        # First collect the keys that each cell could mean, by (field, text of the cell).
+        resolved: dict[str, str] = {}
+
+        def resolve(field: str, name: str, matching_keys: set[str], fault: str) -> None:
+            if name in matching_keys:
+                resolved[field] = name
+            elif len(matching_keys) == 1:
+                (resolved[field],) = matching_keys
+            else:
+                warnings.append(ReaderFault(f"/{field}", fault, {"given": name[:SHOWN_CHARS]}))
+
         if cells["spot"]:
             parts = (cells.get(field) for field in ("section", "row", "spot"))
-            name = " ".join(part for part in parts if part)
-            matching_keys["spot", name] = self._seats[_words(name)]
+            seat_name = " ".join(part for part in parts if part)
+            resolve("spot", seat_name, self._seats[_words(seat_name)], "unknown_spot")
         if cells["slot"] and (slots := self._slots.get(type_key)):
-            # A cell has a slot's key, its start ("2031-10-04T14:00"), or only the part after the date.
-            time = _local_time(cells["slot"])
-            matching_keys["slot", cells["slot"]] = {
-                key
-                for key, iso_start in slots.items()
-                if key == cells["slot"] or time in (iso_start, iso_start[len("2031-10-04") :])
-            }
-        for (field, name), keys in matching_keys.items():
-            if name in keys:
-                resolved[field] = name
-            elif len(keys) == 1:
-                (resolved[field],) = keys
-            else:
-                fault = "unknown_spot" if field == "spot" else "unknown_slot"
-                warnings.append(ReaderFault(f"/{field}", fault, {"given": name[:SHOWN_CHARS]}))
+            resolve("slot", cells["slot"], _matching_slots(cells["slot"], slots), "unknown_slot")
         return resolved
 
 
 def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
     """Return the cells for item `index` of a row with `count` tickets and add-ons.
 
-    Cells that list one value per item are split. A single time slot applies to all items.
+    The cells for seat, slot, add-on and price list one value per item. They are split at semicolons, or else
+    at commas, into at most `count` values, so the cell of a row with one item stays whole. An item without a
+    value gets "", or for the slot the whole cell, so that a single time slot applies to all items.
     """
     result = {"number": str(index + 1), **cells}
     for field in "spot", "slot", "addon_to", "price_minor":
@@ -72,6 +68,17 @@ def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, 
         default = text if field == "slot" else ""
         result[field] = values[index].strip() if index < len(values) else default
     return result
+
+
+def _matching_slots(text: str, start_by_key: Mapping[str, str]) -> set[str]:
+    """Return the keys of the slots that a cell names by key, by date and time, or by time of day alone."""
+    time = _local_time(text)
+    matching = set[str]()
+    for key, start in start_by_key.items():
+        time_of_day = start[_DATE_CHARS:]  # "T14:00" of "2031-10-04T14:00"
+        if key == text or time in (start, time_of_day):
+            matching.add(key)
+    return matching
 
 
 def _words(name: str) -> tuple[str, ...]:

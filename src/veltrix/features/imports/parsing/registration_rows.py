@@ -240,6 +240,7 @@ class RowConverter:
         """
         attendees = [self._person(row.cells, prefix="") for row in rows]
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
+        # A skipped row is reported under its attendee's name instead of the buyer's.
         if rows[0].attendance.skip_reason and attendees[0].name:
             contact = _Person(attendees[0].name, attendees[0].email or contact.email)
         tickets: list[_Ticket] = []
@@ -440,6 +441,7 @@ class RowConverter:
                 if fits and addon not in body.get(field, ()):
                     body.setdefault(field, []).append(addon)
                     return
+        # An add-on that fits no ticket is listed as a ticket, so that the row is refused.
         tickets.append(_Ticket(cells["number"], {"category": type_key, "answers": answers or None, **place}))
         if attendee is not None:
             tickets[-1].body["attendee"] = attendee

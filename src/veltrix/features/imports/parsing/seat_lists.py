@@ -230,11 +230,12 @@ class SeatSheet:
         if not rows:
             return []
         sections = {row.section for row in rows}
+        # A title names no section if it has no rows, or if the whole hall is one section.
         for number, title in titles.items():
             if title not in sections or len(sections) == 1:
                 self._mark_unused(number)
+        # More than half of the rows with several seats, or with a range of seats, must look like a drawing.
         long_rows = [row for row in rows if len(row.seats) > 1 or len(row.seats[0].numbers) > 1] or rows
-        # More than half of the rows must look like a drawing.
         if 2 * sum(map(_looks_like_drawing, long_rows)) <= len(long_rows):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         self.columns = []

@@ -74,8 +74,8 @@ class TicketNames:
             if quantity_match and (type_key := self._type_keys.get(comparison_key(quantity_match[2]))):
                 keys += [type_key] * int(quantity_match[1])
                 continue
-            part_match = self._type_keys.get(comparison_key(part))
-            words = [part] if part_match is not None else part.split()
+            is_one_known_name = comparison_key(part) in self._type_keys
+            words = [part] if is_one_known_name else part.split()
             matches = [self._type_keys.get(comparison_key(word)) for word in words]
             if None in matches and len(words) > 1 and not any(matches):
                 words, matches = [part], [None]  # one unknown title, not several keys

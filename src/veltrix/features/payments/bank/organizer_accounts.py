@@ -44,6 +44,7 @@ class OrganizerAccounts:
         return ibans | {organizer_iban(event)}
 
     async def refresh(self, organizer: str) -> frozenset[str]:
+        # With `distinct`, the query finds only one event for each bank account.
         query = EventQuery(organizer, having=EventTrait.BANK_ACCOUNT, distinct=True)
         ibans = frozenset([organizer_iban(view.event) async for view in find_events(self._queries, query)])
         self._cache[organizer] = self._clock.monotonic_s() + _OWN_ACCOUNTS_FRESH_S, ibans

@@ -350,6 +350,7 @@ def _belongs_to(account: EncryptedAccount, registration: Registration, holder_ve
     """
     if account.entered:
         return account.holder == holder_version
+    # `held_since` returns the first holder version of a person, so equal results mean the same person.
     return registration.held_since(account.holder) == registration.held_since(holder_version)
 
 

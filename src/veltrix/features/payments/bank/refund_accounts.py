@@ -357,7 +357,8 @@ class RefundAccounts:
         routes = []
         for (line, contact), payer in zip(lines_with_payer, payers, strict=True):
             paid_from = account_by_reference.get(line.payment.reference)
-            if contact.order == line.payment.payer:
+            is_payer_known = contact.order == line.payment.payer  # otherwise `contact` is the current holder
+            if is_payer_known:
                 paid_from = paid_from or payer.paid_from or paying_account_by_order.get(contact.order)
                 if paid_from and payer.person and not is_sepa_name(paid_from.holder):
                     # The bank statement gave no usable name for the account's holder.
@@ -482,6 +483,7 @@ class RefundAccounts:
                 account = entered.account if same_email(entered.email, person.email) else None
                 payers.append(Payer(contact, person, account, paid_from))
             else:
+                # Correcting an address raises the holder version, and invalidates the entered account.
                 is_corrected = contact.holder != version_when_held(contact)
                 payers.append(Payer(contact, person, None if is_corrected else legacy.entered, paid_from))
         returned_by_order = await self._accounts.returned(organizer, {contact.order for contact in contacts})

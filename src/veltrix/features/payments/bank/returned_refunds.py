@@ -55,8 +55,10 @@ class ReturnedRefunds:
         Among several candidates, one sent to the payment's IBAN is preferred, and otherwise the oldest,
         because a later one may be the same refund sent again.
         """
+        # `questions` has the unmatched payments of earlier imports, both open and answered.
         matched_refunds = {record.value.refund for record in questions.open.values()}
         matched_refunds |= {answer.refund for answer in questions.answers.values()}
+        # Skip the payments that are partly for another event, or that may have been imported before.
         plans = [
             plan
             for plan in plans

@@ -162,13 +162,13 @@ class PaymentMatcher:
         """
         debtors = defaultdict[str, list[Debtor]](list)
         skipped = set(excluded)
-        pages = await self._orders.of_organizer(scope.organizer, Label.DEBTOR)
-        events = await load_events(self._queries, filter(scope.includes, pages))
+        pages_by_event = await self._orders.of_organizer(scope.organizer, Label.DEBTOR)
+        events = await load_events(self._queries, filter(scope.includes, pages_by_event))
         for event in sorted(events.values(), key=lambda event: event.spec.planned_start_ms()):
             # An import for all events skips those that expect no payments.
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
-            async for page in self._readable(event.id, pages[event.id]):
+            async for page in self._readable(event.id, pages_by_event[event.id]):
                 debtors[event.spec.price_currency] += await self._debtors_among(scope, event, page, skipped)
         return {currency: DebtorIndex(group) for currency, group in debtors.items()}
 

@@ -213,6 +213,7 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
 
     One transfer can pay for events A and B. If an import for A has already asked about it, only the match for
     B is left. If nothing is left, the action becomes under review, dismissed or already recorded.
+    A payment is "settled" for an event once an answer of the organizer applies to that event.
     """
     question_ids = plan.seen.questions
     open_questions = [questions.open[question] for question in question_ids if question in questions.open]
@@ -229,7 +230,7 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
         ]:
             plan.is_partial |= len(unasked_matches) < len(plan.matches)
             plan.matches = unasked_matches
-            return
+            return  # the payment is new to these events
     elif questions.is_recorded(question_ids):  # no reference, but the organizer has assigned the payment
         open_questions = []
     else:
@@ -237,7 +238,7 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
         if not open_questions and not questions.is_settled(question_ids, scope.fallback_event):
             # An answer to a legacy question in another event may have recorded the payment there.
             plan.may_be_duplicate |= questions.has_legacy_answer(question_ids)
-            return
+            return  # the payment is new to this scope
     if open_questions:
         _attach_open_question(plan, open_questions[0])
     else:

@@ -68,7 +68,8 @@ async def statement_scope(queries: Queries, orders: OrderRows, scope: EventScope
     if not scope.is_organizer_wide:
         if not (loaded := await load_events(queries, paid_events)):
             raise Problem("unknown_event")
-        fallback_event = max(loaded.values(), key=lambda event: event.spec.planned_start_ms()).id
+        last_to_start = max(loaded.values(), key=lambda event: event.spec.planned_start_ms())
+        fallback_event = last_to_start.id
     currencies = Counter(events[event].currency for event in paid_events)
     currency = max(currencies, key=currencies.__getitem__, default="EUR")
     return StatementScope(scope.key, scope.event, events, fallback_event, currency)

@@ -316,6 +316,7 @@ class UnmatchedPaymentOperations:
     )
     async def reopen(self, request: HttpRequest, payment_id: str) -> PaymentQuestion:
         scope = await event_scope(self._event_cache, request)
+        # The path's parameter `payment` is the id of a question.
         question_id = payment_id
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
             dismissed = await self._questions.get_dismissed(scope.organizer, question_id)

@@ -285,6 +285,7 @@ class AccountStore:
         if event.spec.payment is None or event.spec.payment.online is None:
             return False
         account = await self.current_account(event.organizer)
+        # Only a test account rules out real money. A missing account is not checked here.
         return account is None or not account.test
 
 

@@ -196,7 +196,10 @@ class OnlinePayments:
         if on_page and not at_door and not is_incomplete(registration):
             payment.transferred = await self.purchases.transferred_due(registration)
             payment.orders |= dict.fromkeys(payment.transferred, order_of(registration))
+        # An incomplete registration is held, and waits for the rest of its booking. Registrations that are
+        # already confirmed get one joint mail about the payment.
         payment.one_mail = len(payment.orders) > 1 and not is_incomplete(registration)
+        # `dates` stays empty only for the simple case: one checkout for just the requested registration.
         pays_only_requested = list(payment.orders) == [requested.id]
         if is_incomplete(registration) or not pays_only_requested:
             payment.dates = {booked.id: 0 for booked in unpaid}  # `_open` fills in the amounts
@@ -496,7 +499,7 @@ class OnlinePayments:
             if not is_urgent:
                 due_ms = self._due_after_webhook(record, now_ms)
             elif await self.work.start_now(record, partial(self._step, inputs=inputs)):
-                return
+                return  # this process polls at once, without queueing the payment
             else:
                 due_ms = await self._front_of_queue_ms(now_ms) or now_ms
             if await self.records.change(record, record.value, due_ms=due_ms) is not None:
@@ -640,8 +643,9 @@ class OnlinePayments:
             if status.state is ProviderPaymentState.PAID:
                 registrations = await self.purchases.load_registrations(payment) or registrations
         if status.state is ProviderPaymentState.PAID:
-            is_recorded = any(_lists_test_payment(order, record.id) for order in registrations)
-            if not is_recorded and await self._validity.is_obsolete_test(record):
+            # Test money is ignored once the organizer has a live key, unless it is already recorded.
+            is_recorded_test = any(_lists_test_payment(order, record.id) for order in registrations)
+            if not is_recorded_test and await self._validity.is_obsolete_test(record):
                 return await self._close(record)
             return await self._mark_paid(record, registrations, status)
         if status.state is ProviderPaymentState.CLOSED:

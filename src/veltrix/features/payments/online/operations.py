@@ -358,6 +358,8 @@ class OnlinePaymentOperations:
         registration = access.registration
         record = await self._payments.records.get(organizer, body.payment)
         share = payment_share_of(access.cached_event.event, registration, body.payment)
+        # The registration must have money of this payment, have begun the payment, or be one in which its
+        # money has changed (the keys of `versions`).
         if record is None or not (
             share.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):

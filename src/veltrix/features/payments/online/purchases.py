@@ -112,9 +112,8 @@ class Purchases:
             registration = occurrence.registration
             if not (occurrence.is_active and is_held_until_paid(registration)):
                 continue
-            if awaits_payment(registration) or await self._online_sales.accepts_real_payments(
-                occurrence.event
-            ):
+            chose_online_payment = awaits_payment(registration)
+            if chose_online_payment or await self._online_sales.accepts_real_payments(occurrence.event):
                 payable.append(registration)
         return payable
 

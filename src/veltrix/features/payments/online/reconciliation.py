@@ -195,6 +195,7 @@ class Reconciliation:
                 if since_ms <= record.document.created_ms < until_ms - limits.COMPARED_LATER_MS
                 and record.value.provider_id not in seen_ids
                 and current.resolve(record.value.account_id).id == account.id
+                # A live account does not list test payments.
                 and (account.test or not record.value.is_test)
             ]
             yield missing_at_provider, len(missing_at_provider)

@@ -83,35 +83,36 @@ class RefundTakeover:
         reloaded shares.
         """
         payment = draft.value
-        unknown_refunds = list[ProviderRefund]()
-        known_ids = {refund.provider_id for refund in payment.refunds}
+        # The provider's refunds that match no request of ours in any registration's account.
+        unmatched_refunds = list[ProviderRefund]()
+        provider_ids_in_record = {refund.provider_id for refund in payment.refunds}
         initial_count = len(payment.refunds)
         for remote in provider_refunds:
-            if remote.id in known_ids:
+            if remote.id in provider_ids_in_record:
                 continue
-            # `remote.order` is the id under which we requested the refund; empty for a dashboard refund.
-            is_new = all(refund.id != remote.order for refund in payment.refunds)
+            request_id = remote.order  # our own id of the refund; empty for a dashboard refund
+            record_has_request = any(refund.id == request_id for refund in payment.refunds)
             # A refund that the accounts still know is restored as under way. The next poll of the provider
             # records its actual state.
-            sent = replace(remote, state=RefundState.ON_ITS_WAY)
-            if is_new and (share := await self._find_reserving_share(draft, shares, remote.order)):
-                self._add(draft, remote.order, sent, share)
-            elif parts := _missing_parts(payment, shares, remote.order):
+            if not record_has_request and (share := await self._find_begun_refund(draft, shares, request_id)):
+                self._add(draft, request_id, replace(remote, state=RefundState.ON_ITS_WAY), share)
+            elif parts := _missing_parts(payment, shares, request_id):
                 # Several of our refunds were sent to the provider as one.
                 for part, share in parts:
-                    self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), share)
+                    restored = replace(remote, state=RefundState.ON_ITS_WAY, amount_minor=part.amount_minor)
+                    self._add(draft, part.id, restored, share)
             elif remote.state is not RefundState.FAILED:
-                unknown_refunds.append(remote)
+                unmatched_refunds.append(remote)
         if len(payment.refunds) > initial_count:
             return True
-        if not unknown_refunds:
+        if not unmatched_refunds:
             return False
-        # Our unsent refunds are withdrawn first, because the unknown ones may cover the same money.
+        # Our unsent refunds are withdrawn first, because the unmatched ones may cover the same money.
         if requested := [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]:
             for refund in requested:
                 await self._withdraw(draft, shares, refund)
         else:
-            self._allocate(draft, shares, unknown_refunds)
+            self._allocate(draft, shares, unmatched_refunds)
         return True
 
     async def book(self, draft: Draft, shares: Shares) -> bool:
@@ -137,10 +138,12 @@ class RefundTakeover:
                     return True
         return False
 
-    async def _find_reserving_share(
-        self, draft: Draft, shares: Shares, refund_id: str
-    ) -> PaymentShare | None:
-        """Return the share of the registration that has reserved money for this refund id, if any."""
+    async def _find_begun_refund(self, draft: Draft, shares: Shares, refund_id: str) -> PaymentShare | None:
+        """Return the share of the registration in which this refund was begun and not cancelled, if any.
+
+        `BeginRefund` sets the money aside before the provider is called. Its decision is looked up by the
+        command's id, which is derived from the refund's id.
+        """
         if not refund_id:  # a dashboard refund has no id of ours
             return None
         events_by_id = {share.event.id: share.event for share in shares.values()}
@@ -166,7 +169,7 @@ class RefundTakeover:
         no_op = QuestionPayment(refund.registration, question="", answered=True)
         if await self._submit(draft, no_op, f"{refund.id}/withdrawn") is None:
             return
-        if share := await self._find_reserving_share(draft, shares, refund.id):
+        if share := await self._find_begun_refund(draft, shares, refund.id):
             cancel = end_command(draft, refund, share.registration, RefundStatus.CANCELLED)
             if (decided := await self._submit(draft, cancel, f"{refund.id}/{cancel.status}")) is None:
                 return
@@ -179,14 +182,14 @@ class RefundTakeover:
             refund.is_unannounced = is_by_organizer
             refund.detail = "the provider had already made another refund of this payment"
 
-    def _allocate(self, draft: Draft, shares: Shares, unknown: Sequence[ProviderRefund]) -> None:
+    def _allocate(self, draft: Draft, shares: Shares, unmatched: Sequence[ProviderRefund]) -> None:
         """Divide each refund among the registrations that have the payment's money."""
         # Refunds that the registrations have and the record lacks count as manually recorded.
         manual_minor = _sent_minor(draft.id, shares) - draft.value.refunded_minor
-        first_refund_ms = min(remote.at_ms for remote in unknown) or self._clock.now_ms()
+        first_refund_ms = min(remote.at_ms for remote in unmatched) or self._clock.now_ms()
         available = _available_amounts(shares, first_refund_ms)
         main_share = shares[draft.value.registration]
-        for remote in unknown:
+        for remote in unmatched:
             refund_id = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
             if self._add_sending(draft, refund_id, remote, shares):
                 manual_minor -= remote.amount_minor

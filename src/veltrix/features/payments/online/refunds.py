@@ -139,6 +139,7 @@ class OnlineRefundProcessor:
         if _are_outdated(shares, draft.value):
             return await self._save_and_schedule(draft, _RETRY_DELAY_MS) or record, False
         resume_from_accounts(draft, shares)
+        # `can_finish` stays true as long as nothing is left for a later call.
         # The shares show what is owed only if no refund is unsent or still to be read from the provider.
         can_finish = may_send and not _unsent_refunds(draft.value) and not draft.value.refunds_unread
         owed = await self._owed_after_failures(draft, shares) if can_finish else None
@@ -508,8 +509,8 @@ def _unsent_refunds_by_order(payment: PaymentRecord) -> dict[str, list[OnlineRef
 def _may_combine(payment: PaymentRecord, shares: Mapping[str, PaymentShare], owed: Iterable[str]) -> bool:
     """Whether the refunds may be sent as one.
 
-    Every registration needs an account, because until then a rollback to release 0.7.0 is possible, which
-    would send each part again.
+    The payment must be for several occurrences (`dates`). Every registration whose id is in `owed` needs an
+    account, because until then a rollback to release 0.7.0 is possible, which would send each part again.
     """
     accounts = [shares[registration_id].registration.account for registration_id in owed]
     return len(payment.dates) > 1 and bool(accounts) and all(account is not UNSET for account in accounts)

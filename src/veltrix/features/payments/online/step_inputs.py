@@ -32,6 +32,7 @@ class StepInputs(NamedTuple):
         """Return the inputs with the registration from `outcome`, the result of `OpenPayment`.
 
         If there is no new result, or the registration's contact is not the payer, only the account is kept.
+        `outcome` is whatever the caller's submit function returned, such as an HTTP response or None.
         """
         if isinstance(outcome, DecidedCommand) and outcome.result_fact and not outcome.replayed:
             opened = outcome.result_fact.fact.registration

@@ -308,11 +308,7 @@ class PaymentTakeover:
         record_id, existing = provider_payment.payment, await records.get(organizer, provider_payment.payment)
         # Ids derive from the registration's version, so a checkout begun since the restore may have this id.
         is_recorded = any(_arrived_minor(record_id, occurrence) for occurrence in occurrences)
-        if existing is not None and (
-            existing.value.registration != registration.id
-            or existing.value.stage is Stage.PAID
-            or (existing.value.stage is Stage.OPEN and not is_recorded)
-        ):
+        if existing is not None and _keeps_its_id(existing.value, registration, is_recorded=is_recorded):
             record_id, existing = derived_id(provider_payment.id), None
         amounts_due = [(occurrence.registration.id, _due_minor(occurrence)) for occurrence in occurrences]
         shares = _logged_shares(record_id, occurrences)  # the restored log may lack some shares
@@ -370,6 +366,18 @@ def _origin(signer: Signer, return_url: str) -> CheckoutOrigin | None:
         if link is not None and is_valid(link, holder):
             return CheckoutOrigin(link.registration, holder, at_door, language or "")
     return None
+
+
+def _keeps_its_id(existing: PaymentRecord, registration: Registration, *, is_recorded: bool) -> bool:
+    """Whether a stored checkout keeps its id, instead of being overwritten by the registration's lost one.
+
+    `is_recorded` means that the booking has already received money under this id.
+    """
+    return (
+        existing.registration != registration.id
+        or existing.stage is Stage.PAID
+        or (existing.stage is Stage.OPEN and not is_recorded)
+    )
 
 
 def _arrived_minor(payment_id: str, occurrence: BookedOccurrence) -> int | None:

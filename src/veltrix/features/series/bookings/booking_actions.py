@@ -356,7 +356,8 @@ class BookingActions:
             if result.is_accepted:
                 updated[registration_id] = _registration_after(result, registration)
                 continue
-            if registration_id == shares[0][0]:
+            first_share_id, _ = shares[0]
+            if registration_id == first_share_id:  # nothing is recorded yet, so the job can give up
                 is_sending = result.decision.refusal is Refusal.REFUND_IN_PROGRESS
                 raise Abandoned((Refusal.REFUND_IN_PROGRESS if is_sending else Refusal.PAYMENT_REFUSED).value)
             refused_minor += amount_minor
@@ -528,6 +529,8 @@ def _share_command(
     target = (registration.id, registration.person)
     is_shared = len(context.progress.parts or ()) > 1
     if amount_minor >= 0:
+        # `payer` is set only for a registration that somebody else now holds. For any other registration,
+        # `charges` is empty, so `accept_less` alone decides.
         payer = context.progress.payers.get(registration.id, UNSET)
         charges = registration.account.charges if payer and registration.account else ()
         waives = params.accept_less and all(charge.order == payer for charge in charges)

@@ -162,6 +162,7 @@ class BookingCoordinator:
         if booking.announced:
             booking.announced = sorted({*booking.announced, *booking.paid})
             needs_confirmation_mail = booking.announced != record.value.announced
+        # The payment is requested once, and again after a rebooking or if its deadline has moved earlier.
         needs_payment_request = (
             booking.payment_requested != record.value.payment_requested
             or booking.replacements != record.value.replacements
@@ -437,6 +438,8 @@ class BookingCoordinator:
 def _undecided(booking: Booking) -> list[BookingEntry]:
     """The occurrences whose holds may still be granted, in the order in which all bookings request them: by
     event id, which unlike a start time never changes. Nothing is requested after a refusal."""
+    # Bookings of release 0.7.0 have no `request` hash. They requested all holds at once, so other holds may
+    # still be granted after a refusal.
     if booking.request and any(occurrence.refusal for occurrence in booking.dates):
         return []
     undecided = [occurrence for occurrence in booking.dates if not occurrence.is_decided]

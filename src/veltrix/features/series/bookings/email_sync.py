@@ -114,8 +114,8 @@ class EmailSync:
 
     async def has_related(self, registration: Registration) -> bool:
         """Whether a correction of this registration's address would also apply to other registrations."""
-        holder = await find_buyer(self._queries, registration, order_of(registration))
-        return holder is not None and bool(await self._related.contacts_of(holder))
+        buyer = await find_buyer(self._queries, registration, order_of(registration))
+        return buyer is not None and bool(await self._related.contacts_of(buyer))
 
     @asynccontextmanager
     async def propagating(
@@ -200,6 +200,7 @@ class EmailSync:
                 # Pause this background job while the system is busy.
                 await context.throttle()
                 corrected.append(await self._correct(context, other, person, current_person.email))
+        # `holder` is the counter that each correction raises, so a new value means another correction.
         if (await self._reload(after) or after).holder != source.holder:
             return False
         dedup_key = f"{source.registration.id} address {source.holder}"
@@ -265,9 +266,9 @@ class EmailSync:
         registration = buyer.registration
         by_registrant = context.params.by_registrant
         cached_event = await self._event_cache.latest(registration.event)
-        name = f"{context.id}/{registration.id}/{registration.version}"
+        command_name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
-        request = RequestIdentity(_ROUTE, context.job.by, name, is_key_generated=False, actor=actor)
+        request = RequestIdentity(_ROUTE, context.job.by, command_name, is_key_generated=False, actor=actor)
         corrected_person = msgspec.structs.replace(person, email=email)
         if registration.status is RegistrationStatus.CONFIRMED:
             # `listed` replaces this registration's confirmation with the one mail that lists all links. An
@@ -286,7 +287,7 @@ class EmailSync:
             order=UNSET if buyer.is_holder else buyer.order,
         )
         envelope = self._submitter.envelope(
-            request, cached_event, command, fingerprint_content((_ROUTE, name))
+            request, cached_event, command, fingerprint_content((_ROUTE, command_name))
         )
         envelope.version = registration.version
         envelope.holder = registration.holder if by_registrant else None

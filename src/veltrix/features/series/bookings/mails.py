@@ -224,12 +224,15 @@ class BookingMails:
         person = contacts[0]
         if person is None or not person.email:
             return
-        combined = max(contact.combined for contact in contacts if contact)
+        # `combined` is the hash of a mailbox that was over its mail limit, or "". `max` prefers a hash to "".
+        limited_mailbox = max(contact.combined for contact in contacts if contact)
         if (
             # An address over its mail limit gets one combined mail instead, unless something was paid.
-            combined
+            limited_mailbox
             and not any(map(was_paid, registrations))
-            and await self._withheld.is_combined(organizer, person.email, combined, self._clock.now_ms())
+            and await self._withheld.is_combined(
+                organizer, person.email, limited_mailbox, self._clock.now_ms()
+            )
         ):
             return
         if await self._deliverability.delivery_problem(organizer, person.email) in (
@@ -382,6 +385,7 @@ class BookingMails:
             for registration, spec in booked
         ]
         calendar = await self._calendar(booked, RegistrationStatus.CONFIRMED)
+        # Passes come first in `booked`, so the mail takes its title from an occurrence if there is one.
         return BookingLinksMail(fmt.language, _titles(booked[-1:], fmt), links, calendar=calendar)
 
     def _page_url(self, registration: Registration) -> str:

@@ -404,7 +404,7 @@ class BookingOperations:
         currency.
         """
         faults = []
-        accounts = list[tuple[str, str]]()
+        accounts = list[tuple[str, str]]()  # the IBAN and currency of each date that is paid by transfer
         for index, (cached, occurrence) in enumerate(zip(cached_events, body.dates, strict=True)):
             event = cached.event
             spec = cached.event.spec
@@ -535,6 +535,8 @@ def _can_continue(booking: Booking, request_hash: str) -> bool:
 
 def _retriable_event(booking: Booking) -> str:
     """Return the id of an event whose refusal may justify another attempt, or "" if there is none."""
+    # A booking without a `request` hash is from release 0.7.0, and is never retried. `retried` and `sold_out`
+    # mean that the question is already decided.
     if not booking.request or booking.retried or booking.sold_out:
         return ""
     return next(

@@ -59,6 +59,8 @@ class Gifts:
     async def _passes_given_away(self, access: RegistrationAccess) -> list[Registration]:
         """Return the active passes that others hold, and that are charged to the caller's order."""
         spec, own = access.cached_event.event.spec, access.registration
+        # The link of a single ticket belongs to a guest. Otherwise the caller must be a former holder, or
+        # have no holder version (the organizer) or the current one.
         is_buyer = access.ticket_number is None and (
             access.former_holder or access.holder in (None, own.holder)
         )

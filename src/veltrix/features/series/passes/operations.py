@@ -285,7 +285,9 @@ class PassOperations:
         self, request: HttpRequest, body: WithdrawBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         _require_pass(access)
-        if (versions := request.if_match()) is None or access.registration.version in versions:
+        # If If-Match fails, `submit_action` refuses the request below, so the gifts must stay untouched too.
+        accepted_versions = request.if_match()
+        if accepted_versions is None or access.registration.version in accepted_versions:
             await self.gifts.withdraw(access)
         command = await self.visits.build_withdrawal(access.cached_event, access.registration)
         return await self._registrations.submit_action(request, "withdraw", access, command, body)

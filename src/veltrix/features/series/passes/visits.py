@@ -154,6 +154,7 @@ class VisitStore:
         # A ticket that a pass pays for has no price of its own.
         if ticket.is_donation or ticket.tickets(with_ended=True)[0].price_minor:
             return False
+        # Go back to the first registration that had this ticket.
         while ticket.account and ticket.account.origin:
             origin = await queries.registration(ticket.account.origin)
             if origin is None:
@@ -331,8 +332,9 @@ class PassVisits:
             if record.value.booked_start_ms <= now_ms:
                 booked_start_passed.add(record.id)
         command = Withdraw(visit_pass.id, tuple(sorted(took_place - booked_start_passed)) or UNSET)
-        exact = replace(command, upcoming=tuple(sorted(booked_start_passed - took_place)) or UNSET)
-        return exact if await self._commands.can_decide(sale, exact) else command
+        # Older versions of the business rules cannot read `upcoming`.
+        with_upcoming = replace(command, upcoming=tuple(sorted(booked_start_passed - took_place)) or UNSET)
+        return with_upcoming if await self._commands.can_decide(sale, with_upcoming) else command
 
     async def advance(self, record: Record[Visit]) -> Record[Visit]:
         """Advance a visit as far as possible now, and return it. A `due_ms` of 0 ends the checks."""
@@ -412,6 +414,8 @@ class PassVisits:
             return await self._return_visit(record, visit)
         spec, status = occurrence.event.spec, occurrence.event.status
         slot = find_slot(spec, ticket.tickets(with_ended=True)[0].slot)
+        # The organizer has cancelled the ticket's time slot, or moved the date. If the holder has then given
+        # up the ticket, the visit is returned as for a cancelled date.
         is_called_off = (slot and slot.is_closed) or _has_moved(spec, visit)
         if status is EventStatus.CANCELLED or (is_called_off and not consumes_visit(ticket)):
             return await self._return_visit(record, visit, await self._usable_until_ms(occurrence.event))

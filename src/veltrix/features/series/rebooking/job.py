@@ -186,7 +186,7 @@ class RebookingJob:
             old_ticket_numbers=(),
             new_ticket_numbers=new_ticket_numbers,
             confirm=is_paid,
-            shared_deadline_ms=(new.booking == old.booking and new.hold_deadline_ms) or UNSET,
+            shared_deadline_ms=(new.hold_deadline_ms or UNSET) if new.booking == old.booking else UNSET,
         )
         return True
 
@@ -206,9 +206,9 @@ class RebookingJob:
                 old,
                 target_id,
                 amend,
-                None,
-                context.params.network,
-                context.params.slot,
+                buyer=None,
+                network=context.params.network,
+                slot=context.params.slot,
             )
         except Problem as problem:
             if not problem.is_retryable:
@@ -219,6 +219,7 @@ class RebookingJob:
         """Pair the old tickets with the new ones, or abort the job if they do not match."""
         old_tickets, new_tickets = _tickets_with_addons(old), _tickets_with_addons(new)
         target = (await self._event_cache.latest(new.event)).event
+        # A registration stays in its booking only while that booking awaits one bank transfer for all dates.
         stays_in_booking = new.booking == old.booking
         has_new_seats = (
             new.status in SEATED
@@ -241,7 +242,7 @@ class RebookingJob:
             old_ticket_numbers=tuple(ticket.number for ticket in old_tickets),
             new_ticket_numbers=tuple(ticket.number for ticket in new_tickets),
             confirm=keeps_confirmation(event, old),
-            shared_deadline_ms=(stays_in_booking and old.hold_deadline_ms) or UNSET,
+            shared_deadline_ms=(old.hold_deadline_ms or UNSET) if stays_in_booking else UNSET,
         )
 
     async def _leave(self, context: _Context, old: Registration, departure: Departure) -> DecidedCommand:

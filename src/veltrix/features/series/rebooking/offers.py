@@ -112,6 +112,8 @@ class Rebookings:
             return None
         if series.only_together and event.status is not EventStatus.CANCELLED:
             return None
+        # An incomplete registration is held until the rest of its booking is seated and paid. It can move
+        # only once nothing but the booking's bank transfer is missing.
         if not await self._rules_can_move(registration, event.id) or (
             is_incomplete(registration)
             and not await self.replacements.is_transfer_requested(event.organizer, registration)
@@ -500,7 +502,7 @@ def has_room_for(
         view.event.status not in PUBLISHED_STATUSES
         or spec.postponed_ms
         or spec.has_begun(now_ms)
-        or view.waiting
+        or view.waiting  # people on the waitlist come first
     ):
         return False
     # Subtract each ticket from the free places of its pools and its slot. No count may become negative.

@@ -247,6 +247,7 @@ class Replacements:
         old_event = (await self._event_cache.latest(old.event)).event
         spec = target.event.spec
         old_start = scheduled_for(old, old_event.spec).starts_local
+        # The mail about the new date names the old one, and moves the holder's existing calendar entry.
         person.entry = await self._calendar_entry(old, person)
         person.instead_of = DateBefore(old_start, person.booked_with_others(old))
         if not awaits_shared_transfer(old):  # otherwise the booking's mails still cover this occurrence
@@ -269,7 +270,7 @@ class Replacements:
             and not command.payment
         ):
             # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.
-            command.device = ""
+            command.device = ""  # any value but UNSET marks a box office sale
         # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
         command.origin = origin_of(target, network, person.email)
         anchor_ms = await self.refunds_from_ms(old, old_event)

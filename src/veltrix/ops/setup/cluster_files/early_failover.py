@@ -25,7 +25,10 @@ HOOK: Final = "pre_promote.py"
 
 
 def add_files(files: Files, generator: Generator, node: Node, python: Path, silence_s: float) -> None:
-    """Add to the files of a node's Patroni, whose interpreter is `python`."""
+    """Add to the files of a node's Patroni, whose interpreter is `python`.
+
+    `silence_s` is how long the primary may be silent before the other nodes begin to replace it.
+    """
     settings = json.loads(files["patroni.yml"])
     hook = generator.config_directory(node) / HOOK
     settings["postgresql"]["pre_promote"] = shlex.join([str(python), "-IS", str(hook)])

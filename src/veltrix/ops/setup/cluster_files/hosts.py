@@ -71,8 +71,9 @@ def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
         for kind in Kind
         for number, host in enumerate(inputs.hosts, 1)
     ]
+    cluster_identity = credentials.password("identity")[:6]  # a random name that never changes
     generator = Generator(
-        Topology(credentials.password("identity")[:6], nodes),
+        Topology(cluster_identity, nodes),
         credentials,
         lambda node: _CONFIG / node.kind,
         lambda node: Path(f"/var/lib/veltrix-{node.kind}"),
@@ -150,6 +151,7 @@ def _system_folders(
     yield _Folder(Path("/etc"), rendered("postgres"), "postgres")
     yield _Folder(Path("/usr/local/sbin"), rendered("sbin"), mode=0o755)
     yield _Folder(Path("/usr/local/lib/veltrix"), rendered("lib"), mode=0o644)
+    # HAProxy serves this certificate of the cluster's own authority until there is one that browsers trust.
     placeholder = credentials.issue("public", [inputs.public_host])[IDENTITY_FILE]
     haproxy = credentials.issue("haproxy", [host])
     if acme:

@@ -71,7 +71,8 @@ def _template_of(text: str) -> str:
         domain, upstream = match.groups()
         text = re.sub(re.escape(domain) + r'(?="| \{)', EXAMPLE_DOMAIN, text)
         return text.replace(upstream, EXAMPLE_UPSTREAM)
-    # Only the first writable path counts, because the operator may have added the others.
+    # In a systemd unit, `ReadWritePaths="-/srv/data"` becomes `ReadWritePaths=`. Only the first path is
+    # removed, because the operator may have added the others.
     return re.sub(r'="-[^"]+"', "=", text)
 
 

@@ -147,6 +147,7 @@ def _caddy_files(config: Config) -> Iterator[Step]:
 
 def _start(data: DataDirectory) -> None:
     """Start the service, or restart it if the program, a setting or the unit is newer than its last start."""
+    # The service writes this file when it starts, so the file's modification time is the last start.
     lock = data.path / "lock"
     files = (
         PROGRAM,

@@ -97,6 +97,8 @@ async def remaining_access(
     if not loses_role and not loses_events:
         return []
     candidates = await _keys(api)
+    # Check-in links and webhooks need no review for a manager, nor preview links for a manager or a viewer,
+    # unless the member loses events.
     if role != Role.MANAGER or loses_events:
         candidates += await _links(api) + await _webhooks(api)
     if role in (Role.DOOR, "") or loses_events:
@@ -111,6 +113,7 @@ async def remaining_access(
     invitees = _invitees(
         suspected_creators, [other for other in team if other.id not in (member.id, reviewer_id)]
     )
+    # `UNSET` stands for access whose creator was not recorded, and could therefore be the member.
     creators = {UNSET, *suspected_creators, *(invitee.id for invitee in invitees)}
     # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
     was_manager_or_owner = member.role in (Role.OWNER, Role.MANAGER)

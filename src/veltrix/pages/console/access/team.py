@@ -110,6 +110,7 @@ class TeamPages(PageGroup):
         path = f"/v1/members/{visitor.request.params['member']}"
         member = await visitor.api.read(MemberOut, path)
         action = fields.get("action")
+        # `action` is "link" or "remove", or absent for an edit. An empty role stands for a removal.
         role, events = ("", []) if action else (fields.get("role", ""), _events_in(fields))
         try:
             if action == "link":
@@ -118,9 +119,10 @@ class TeamPages(PageGroup):
             remaining = await self._remaining_access(visitor, member, role, events)
             signed_out = [] if role == Role.OWNER else await self._sponsored_by(visitor, member)
             # The review is repeated only once, so that the member cannot stall it by creating keys.
-            is_outdated = fields.get("sure") != "again" and _unlisted(remaining, fields)
+            was_review_repeated = fields.get("sure") == "again"
+            is_review_outdated = not was_review_repeated and _unlisted(remaining, fields)
             needs_review = bool(action == "remove" or remaining or signed_out)
-            if is_outdated or (needs_review and not has_confirmed(fields)):
+            if is_review_outdated or (needs_review and not has_confirmed(fields)):
                 return await _review_access(visitor, member, fields, remaining, signed_out)
             if action == "remove":
                 await visitor.api.delete(path)
@@ -134,7 +136,7 @@ class TeamPages(PageGroup):
             shown_fields = _fields_of(member) if action else fields
             return await _access_form(visitor, "member.html", shown_fields, problem, shown=member)
         for access in remaining:
-            if fields.get(access.path):
+            if fields.get(access.path):  # its checkbox in the review is ticked
                 await access.revoke(visitor.api)
         # The member could still create keys and links until the change above, so revoke any new ones.
         for access in _unlisted(await self._remaining_access(visitor, member, role, events), fields):

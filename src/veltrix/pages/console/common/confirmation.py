@@ -141,13 +141,16 @@ async def _count_join_link_recipients(visitor: Visitor, event: EventOut, join_ur
     """Count the orders that are mailed a new link to join. For a whole series, this is an upper bound."""
     if join_url and is_hybrid(event) and not event.id.startswith(SERIES):
         presentation = await visitor.api.read(PresentationOut, presentation_path(event.id))
+        # Only the holders of these ticket types get the link. The filter needs the keys of all their price
+        # steps (successive prices, such as early bird and regular).
         online_keys = presentation.join_ticket_types or []
         price_step_keys = []
         for ticket_type in ticket_types(event):
             if ticket_type.key in online_keys:
                 price_step_keys += ticket_type.keys
         if keys := ",".join(price_step_keys):
-            query = {"q": " ", "status": "confirmed", "category": keys}  # only a search has a total
+            # The API returns a total only for a search, so search for a blank text.
+            query = {"q": " ", "status": "confirmed", "category": keys}
             page = await visitor.api.read(
                 RegistrationPage, f"/v1/events/{event.id}/registrations", **query, limit=1
             )

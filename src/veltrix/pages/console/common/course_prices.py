@@ -21,6 +21,7 @@ from veltrix.pages.console.common.whole_series import are_being_created
 async def course_prices(visitor: Visitor, event: EventOut) -> list[str]:
     """Describe each ticket type's total price for the event's course; empty if it is not in a course."""
     series = event.id if event.id.startswith(SERIES) else event.series
+    # The event that sells a series' passes (`pass_terms`) is not one of its occurrences.
     if not series or event.ticket_types[0].pass_terms:
         return []
     if not (await visitor.api.read(SeriesOut, f"/v1/series/{series}")).only_together:

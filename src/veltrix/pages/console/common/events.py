@@ -1,4 +1,8 @@
-"""Helpers that read events and related data from the API for console pages."""
+"""Helpers that read events and related data from the API for console pages.
+
+A ticket type may have price steps: successive prices, such as early bird and regular. In the API, each step
+has a key of its own (see `ticket_types.py`).
+"""
 
 from __future__ import annotations
 
@@ -49,6 +53,8 @@ async def _may_revive(visitor: Visitor, event_id: str) -> bool:
     view = await console.queries.event(event_id)
     if view is None or await has_ended_finally(console.queries, view.event, now_ms):
         return False
+    # A `Fix` names a change of the business rules, and `since` is the rules version that introduced it.
+    # Reviving an event after the usual period needs the rules for postponements.
     fix = Fix.RESCHEDULING if has_just_ended(view.event, now_ms, is_unattended=False) else Fix.POSTPONEMENT
     return await console.has_rules(event_id, fix.since)
 

@@ -28,8 +28,8 @@ _REASONS: Final = {
 def describe_refund_failure(detail: str, language: str) -> str:
     """Explain a failed refund's `detail` to the organizer; empty if there is no detail.
 
-    If the provider rejected the request, its reason follows a colon and begins with the error code. A reason
-    that has no translation is shown in the provider's words.
+    If the provider rejected the request, `detail` reads like "Stripe refused (400): CODE, MESSAGE". Otherwise
+    it is only a code or an internal message. A provider's reason that has no translation is shown unchanged.
     """
     provider_reason = detail.partition("): ")[2]
     error_code = (provider_reason or detail).partition(",")[0]

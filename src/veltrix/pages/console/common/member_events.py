@@ -62,7 +62,7 @@ async def older_events_link(visitor: Visitor, series: str = "") -> str:
     """Return the URL of this page with the next older events in its menu, or "" if there are none."""
     scope, skip = visitor.request.scope, _skipped(visitor) + limits.RECENT_EVENTS
     past = past_events(await member_query(visitor, series), visitor.fmt.now_ms)
-    if scope["method"] == "POST":
+    if scope["method"] == "POST":  # following the link would lose the submitted input
         return ""
     older_events = await visitor.console.queries.events(past, "", 1, skip)
     if not older_events:

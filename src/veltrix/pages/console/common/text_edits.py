@@ -156,12 +156,13 @@ def _digest(text: str) -> str:
 
 def _outdated(current: object, patch: dict[str, Any]) -> Iterator[tuple[TextInJson, str]]:
     """Yield each text and language where `patch` keeps a stored translation but changes its original."""
+    # The stored originals, by the language and the text of their translation.
     originals: dict[tuple[str, str], set[str]] = {}
     for stored in texts_in(current):
-        for translation in stored.translations():
-            originals.setdefault(translation, set()).add(typed_text(stored.original))
+        for language, translation in stored.translations():
+            originals.setdefault((language, translation), set()).add(typed_text(stored.original))
     for text in texts_in(patch):
-        for translation in text.translations():
-            if translation in originals and typed_text(text.original) not in originals[translation]:
-                language, _ = translation
+        for language, translation in text.translations():
+            stored_originals = originals.get((language, translation))
+            if stored_originals and typed_text(text.original) not in stored_originals:
                 yield text, language

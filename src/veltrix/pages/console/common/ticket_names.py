@@ -28,6 +28,7 @@ class TicketNames:
 
     def summary(self, tickets: Iterable[TicketOut]) -> str:
         """List tickets and add-ons with their quantities. A group counts once."""
+        # The further tickets of a group have the number of its first ticket in `part_of`.
         titles = {ticket.part_of or ticket.number: self.title(ticket) for ticket in tickets}
         counts = Counter(titles.values())
         return " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())

@@ -162,6 +162,7 @@ def _sell_slots_as_addons(event: _Body) -> None:
     event["categories"].append(
         {"key": "slots", "title": title, "pools": ["slots"], "addon_to": [], "price": ticket_type["price"]}
     )
+    # `once` limits a ticket to one slot with each host.
     for item in event["programme"]:
         item["slots"] |= {"categories": ["slots"], "once": True}
 
@@ -238,6 +239,7 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     rule = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}"
     times = times_on(rrulestr(rule, dtstart=form.first_day)[0].date(), form.text("time_zone"), form)
     factors = _add_rooms(form, event, times)
+    # `titles` names the rooms or guides, and an `exclusive` slot is booked as a whole by one order.
     if factors["times"] == 1 and not (form.text("titles") or form.text("exclusive")):
         del event["programme"]  # buyers have no time to choose
     summary = form.product("weekly", days=len(weekdays), rooms=factors["hosts"], times=factors["times"])

@@ -35,7 +35,7 @@ def with_online_ticket(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
         "title": standard_text(languages, "event_tickets", ONLINE),
         "pools": [ONLINE_POOL],
     }
-    online.pop("after", None)
+    online.pop("after", None)  # unlike the regular ticket, it does not wait for the early-bird sale to end
     pool = {
         "key": ONLINE_POOL,
         "capacity": parse_count(online_capacity) if online_capacity else limits.ONLINE_SEATS,

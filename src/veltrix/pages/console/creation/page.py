@@ -158,6 +158,7 @@ class NewEventPages(PageGroup):
 
     async def _offers_online_ticket(self, fields: Fields) -> bool:
         is_often_online = _kind_of(fields) in (ONE_EVENT, "course")
+        # The event has no id yet, so the rules version of the first partition is checked.
         return is_often_online and await self.console.has_rules("", Since.PRESENTATIONS)
 
     async def _blueprint(self, fields: Fields, halls: list[SavedHall]) -> Blueprint:

@@ -245,6 +245,7 @@ class BoxOfficePages(PageGroup):
         view = await self._queries.event(cashier.cached_event.event.id)
         if view is None:
             raise Problem("unknown_event")
+        # The query parameter `all` offers all ticket types, not only those of the selected check-in list.
         list_key = "" if "all" in lenient_query(request.scope) else _list_key(request) or ""
         rights = await self._devices.access.device_rights(cashier.device)
         basket = Basket(view, fields, rights, list_key, self.console.clock.now_ms())
@@ -355,7 +356,7 @@ def _likely_tendered(total_minor: int, currency: str) -> list[int]:
     """Return up to three round amounts that a buyer may hand over: 30, 40 and 50 for a total of 23."""
     notes = (note * 10 ** MINOR_DIGITS.get(currency, 2) for note in _BANKNOTES)
     # Round the total up to a multiple of each banknote that is at most ten times the total.
-    amounts = {total_minor + -total_minor % note for note in notes if note <= 10 * total_minor}
+    amounts = {(total_minor + note - 1) // note * note for note in notes if note <= 10 * total_minor}
     return sorted(amounts - {total_minor})[:3]
 
 

@@ -84,16 +84,16 @@ def _sentences(visitor: Visitor, event: Event) -> list[str]:
     progress = event.draw
     assert draw_settings is not None, "the event has a draw"
     zone = event.spec.time_zone
+    # `given_up_ms` is set once the draw has stopped waiting for the beacon.
     has_beacon = draw_settings.beacon and not (progress and progress.given_up_ms)
     if progress and progress.finished_ms:
-        # `place` is the last position in the drawn order that still got seats.
         time = fmt.when(progress.finished_ms, zone, short=True)
-        place = progress.last_seated_place
+        last_winning_rank = progress.last_seated_place
         sentences = [
             words["done" if progress.entries else "done_zero"].format(count=progress.entries, time=time)
         ]
-        if place:
-            sentences.append(words["last_seated"].format(count=place))
+        if last_winning_rank:
+            sentences.append(words["last_seated"].format(count=last_winning_rank))
     elif event.draw_phase(fmt.now_ms) is DrawPhase.OPEN:
         sentences = [words["open"].format(time=fmt.when(draw_settings.closes_ms, zone, short=True))]
     elif has_beacon and not (progress and progress.revealed_ms):

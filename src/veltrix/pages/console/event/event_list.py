@@ -257,6 +257,8 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     )
     created = (occurrence for occurrence in occurrences if occurrence.event)
     next_occurrence = next((each for each in created if each.starts_at == series.next_at), None)
+    # `coming` counts the upcoming occurrences. If there are some but no next start (`next_at`), they have no
+    # date.
     state = "postponed" if series.coming else "ended"
     if series.next_at:
         state_of_new_dates = "open" if series.open else "draft"

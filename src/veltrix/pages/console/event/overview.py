@@ -304,6 +304,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     money = visitor.fmt.money(payment_totals.returnable_minor - unsent.unsent_minor, payment_totals.currency)
     unsent_amount = visitor.fmt.money(unsent.unsent_minor, payment_totals.currency)
     payers = payment_totals.payers - unsent.registrations
+    # `choice` names the confirmation's extra field and its label. Without `options`, it offers no list.
     choice = "return_money"
     options = await _refund_options(visitor, event, impact, payment_totals, money)
     if _is_full_refund_promised(event, now_ms):

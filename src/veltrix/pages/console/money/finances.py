@@ -50,7 +50,7 @@ class FinancePages(PageGroup):
         if media_type(visitor.request.headers.get(b"content-type", b"")) == "multipart/form-data":
             return await import_statement(visitor, await read_upload(visitor))
         fields = await visitor.form()
-        if "payment" not in fields:
+        if "payment" not in fields:  # the import form without a file, which the import reports as missing
             return await import_statement(visitor, Upload(fields, "", b""))
         with on_problem(_page, visitor, fields):
             await resolve_unmatched_payment(visitor, fields)

@@ -108,6 +108,7 @@ def _form(
             fields |= {f"{name}.{part}": str(text) for part, text in value.items()}
         elif value is not None:
             fields[name] = str(value)
+    # The username defaults to the sender's address, and is then shown as empty.
     if fields and fields["username"] == fields["sender"]:
         fields["username"] = ""
     faults = {}

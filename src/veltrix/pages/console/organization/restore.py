@@ -34,7 +34,8 @@ class RestorePages(PageGroup):
         # Times are shown in the time zone of one of the organizer's events.
         any_event = await visitor.api.read(EventPage, "/v1/events", limit=1)
         draw_events = await _events(visitor, restore.paused_draws)
-        has_access_list = restore.lost_from and visitor.api.may(Scope.ADMIN)
+        was_restored = bool(restore.lost_from)  # `lost_from` is None without a restore
+        has_access_list = was_restored and visitor.api.may(Scope.ADMIN)
         access = await all_access(visitor.api) if has_access_list else []
         return visitor.page(
             "restore.html",
@@ -55,6 +56,7 @@ class RestorePages(PageGroup):
         lists = ("resume_sales", "keep_closed", "run_draws", "confirm")
         ids = {name: fields.get(name, "").split() for name in lists}
         await visitor.api.post("/v1/restore/resolve", {**ids, "acknowledge": "acknowledge" in fields})
+        # Confirming a suspended check-in link also replaces its secret, which may have been stolen.
         done = "link_replaced" if fields.get("is_link") else "saved"
         return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, done)
 

@@ -64,6 +64,7 @@ class AllPeoplePages(PageGroup):
         person = await _read_person(visitor)
         orders = person.orders if "all" in visitor.query else person.orders[:_ORDERS_SHOWN]
         # A consent that was given in several orders is shown once, as long as one of them still has it.
+        # The last consent with each text wins below, so sort the withdrawn ones first, and then by time.
         consents = sorted(person.consents, key=lambda consent: (consent.withdrawn_at is None, consent.time))
         return visitor.page(
             "person_profile.html",

@@ -81,6 +81,7 @@ class DocumentsView:
 async def money_view(visitor: Visitor, order: Order, balance: BalanceOut) -> MoneyView:
     destinations = []
     if balance.refund_minor:
+        # A refund whose bank account is unknown is listed only while the contact's data has not been erased.
         accounts = await visitor.api.read(RefundAccountOut, f"{api_path(visitor)}/refund-account")
         destinations = [
             destination for destination in accounts.refunds if destination.account or order.view.contact

@@ -169,11 +169,12 @@ class _Shortcut(NamedTuple):
 
 def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[_Shortcut]:
     """Return the shortcuts to the most sold tickets and donations, if there are several."""
-    item_counts = {ticket_type.key: ticket_type.admits or 1 for ticket_type in event.ticket_types}
+    seats_per_ticket = {ticket_type.key: ticket_type.admits or 1 for ticket_type in event.ticket_types}
     shortcuts = []
     for keys, title in ticket_type_filters(visitor, event).items():
-        taken = [row for row in totals.tickets if row.ticket_type in keys.split(",")]
-        sold = sum(row.taken // item_counts[row.ticket_type] for row in taken)
+        type_totals = [row for row in totals.tickets if row.ticket_type in keys.split(",")]
+        # `taken` counts seats, of which a group ticket has several.
+        sold = sum(row.taken // seats_per_ticket[row.ticket_type] for row in type_totals)
         shortcuts.append(_Shortcut(title, sold, {"status": "confirmed,held", "category": keys}))
     if len(shortcuts) <= 1:
         return []

@@ -218,6 +218,7 @@ async def _confirmation(
         note = await _describe_price_change(visitor, order, fields, queries)
     if action == "cancel" and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
+    # The attendees of the affected tickets: the whole order, or the ticket `seat` with the rest of its group.
     guest_emails = {
         ticket.attendee.email
         for ticket in order.registration.items
@@ -227,13 +228,14 @@ async def _confirmation(
     }
     name, email = (contact.name, contact.email) if contact else (visitor.text["people"]["erased"], None)
     recipient_count = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (email, *guest_emails)))))
+    other_refund_recipients = _previous_holder_names(order) if action in ("return", "return_all") else ""
     return ask_confirmation(
         visitor,
         order.event,
         fields,
         confirmation_name,
         recipient_count,
-        who=(action in ("return", "return_all") and _previous_holder_names(order)) or name,
+        who=other_refund_recipients or name,
         money=money,
         choice=choice,
         note=note,

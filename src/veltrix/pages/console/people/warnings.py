@@ -103,6 +103,7 @@ def _refund_elsewhere_alert(visitor: Visitor, order: Order, history: History) ->
     words = visitor.text["asks"]
     text = words["paid_elsewhere_text"]
     actions = [Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})]
+    # After a ticket transfer, `bought_with` is the id of the registration with which the ticket was bought.
     if history.bought_with:
         text = f"{visitor.text['bank_refunds']['unknown_payer']}. {text}"
         href = f"/console/events/{order.event.id}/people/{history.bought_with}"

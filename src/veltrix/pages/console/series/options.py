@@ -75,7 +75,7 @@ class SeriesOptionPages(PageGroup):
         if fields.get("action") == "dissolve":
             await visitor.api.delete(whole_series.api_path)
             return visitor.redirect("/console", "series_dissolved")
-        if fields.get("action") != "card":
+        if fields.get("action") != "card":  # the API's name for a pass
             raise Problem("not_found")
         offer = {name: parse_count(fields.get(name, "")) for name in ("visits", "months")}
         body = offer | {"price": price_of(fields, "price"), "ticket": fields.get("ticket") or None}
@@ -138,6 +138,7 @@ async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: Pa
     ]
     options_path = f"{whole_series.path}/options"
     offers = ", ".join(_pass_offers(visitor, whole_series, pass_sale))
+    # `pass_sale.event` is the event that sells the passes. It is None until a pass is first offered.
     passes = Setting(words["passes"], offers or words["no_passes"], f"{options_path}/passes")
     # `model` is the occurrence whose time and prices stand for the series. It is None if no occurrence can
     # still be edited.

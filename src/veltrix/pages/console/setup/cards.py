@@ -111,6 +111,7 @@ async def _read_card_form(visitor: Visitor, fields: Fields) -> None:
     try:
         upload = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
         fields |= upload.fields
+        # A card's picture is stored as an image of the kind "logo".
         if upload.content:
             fields |= {"picture": await upload_image(visitor, upload.content, "logo"), "remove": ""}
         elif fields.get("remove"):

@@ -70,6 +70,8 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
         "venue": default_text(event["venue"]),
         "join_url": event.get("join_url") or "",
         "time_zone": zone,
+        # If some days took place before a postponement (`held_days`), the form edits the start of the
+        # remaining days.
         "begins": (
             msgspec.convert(event, EventOut).resumes_at if event.get("held_days") else event["starts_at"]
         )[:16],

@@ -37,17 +37,18 @@ ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
 async def create(visitor: Visitor, body: dict[str, Any], idempotency_key: str) -> str:
     """Create an event and return its id, numbering the slug if it is taken. Raises `Problem`."""
     slug = body["slug"]
-    for number in range(2, _SLUG_SUFFIX_LIMIT):
+    # The attempts use "party", "party-2", "party-3" and so on, each with an idempotency key of its own.
+    for next_suffix in range(2, _SLUG_SUFFIX_LIMIT):
         try:
             return (
                 await visitor.api.call(
-                    EventOut, "POST", "/v1/events", body, key=f"{idempotency_key}/{number}"
+                    EventOut, "POST", "/v1/events", body, key=f"{idempotency_key}/{next_suffix}"
                 )
             ).id
         except Problem as problem:
             if problem.code != "slug_taken":
                 raise
-            body["slug"] = f"{slug[:60]}-{number}"
+            body["slug"] = f"{slug[:60]}-{next_suffix}"
     raise Problem("slug_taken")
 
 

@@ -123,6 +123,7 @@ def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
             question["choices"] = _parse_choices(fields, f"q{row}.choice", existing, event)
         question |= _parse_options(fields, f"q{row}.", existing or {}, event)
         parsed.append({name: value for name, value in question.items() if value is not None})
+    # The form's version rises only if the questions or their order have changed.
     if parsed == event["form"]["questions"] and [*existing_by_key] == [other["key"] for other in parsed]:
         return {}, field_by_pointer
     return {"form": {"version": event["form"]["version"] + 1, "questions": parsed}}, field_by_pointer

@@ -105,7 +105,7 @@ async def ask_to_reschedule(
     # The kinds of dependent times that would move with the event and are worth a confirmation.
     kinds = {time.kind for time in impact.times} - {"reminder", "cancellation"}
     if event.status == "draft":
-        kinds &= {"date"}
+        kinds &= {"date"}  # for a draft, only moved occurrences of its series count
     is_affected = kinds or impact.people or event.postponed_at or event.status == "ended"
     if not (is_affected or await unanswered_invitations(visitor, event)):
         return None
@@ -123,6 +123,8 @@ async def _confirmation(
     words = visitor.text["questions"]
     series, _ = _series_and_source(visitor, event, fields)
     mail_notice = words["series_mails" if series else "mails"].format(count=recipient_count)
+    # With newer business rules, a postponement may pause a multi-day event. The organizer then ticks which of
+    # the begun days took place.
     may_pause = impact.event.postponed_at and await visitor.console.has_rules(
         event.id, Fix.UNKNOWN_TIMES.since
     )
@@ -154,7 +156,9 @@ async def reschedule(
         await visitor.api.post(f"/v1/series/{series}/changes", change, key=key)
     else:
         await visitor.api.post(f"/v1/events/{source}/reschedule", body, key=key)
-    return visitor.redirect(f"/console/series/{series}", "later_change") if series and event.series else None
+    # When the whole series is edited, `event.series` is None.
+    moves_later_occurrences = series and event.series
+    return visitor.redirect(f"/console/series/{series}", "later_change") if moves_later_occurrences else None
 
 
 def _announcement_options(fields: Fields) -> dict[str, Any]:

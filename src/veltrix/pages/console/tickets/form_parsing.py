@@ -121,6 +121,7 @@ class TicketTypesParser:
         if steps:
             final_step["after"] = steps[-1]["key"]
         elif stored_type is not None and stored_type.steps:
+            # All earlier steps were removed, so the final step follows whatever the first of them followed.
             final_step["after"] = stored_type.steps[0].after
         self._parsed_types.append([*steps, final_step])
         self._record_error_fields(final_step, row, _FINAL_STEP_FIELDS)

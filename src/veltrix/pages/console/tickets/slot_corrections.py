@@ -72,10 +72,12 @@ def _stays_in_place(row: SlotRowView, typed: RowTimes) -> bool:
     typed_ms, open_ms = set(typed.starts_ms), set(map(start_ms, row.open_slots))
     all_ms = typed_ms.union(map(start_ms, row.slots))
     keeps_bookings = all(start_ms(slot) in typed_ms for slot in row.open_slots if slot.taken)
+    is_removal = typed_ms <= open_ms
+    # A correction has fewer slots and may add other times, but keeps some slots, and all booked ones.
     is_correction = len(typed_ms) < len(open_ms) and keeps_bookings and bool(typed_ms & open_ms)
     is_addition = open_ms <= typed_ms and typed.slot_fields["minutes"] == row.settings.minutes
-    fits = max(all_ms) - min(all_ms) < limits.SLOT_ROW_MINUTES_MAX * _MINUTE_MS
-    return fits and (typed_ms <= open_ms or is_addition or is_correction)
+    fits_in_one_row = max(all_ms) - min(all_ms) < limits.SLOT_ROW_MINUTES_MAX * _MINUTE_MS
+    return fits_in_one_row and (is_removal or is_addition or is_correction)
 
 
 def _moved_starts(row: SlotRowView, typed: RowTimes) -> list[int]:

@@ -242,7 +242,9 @@ async def _bookings(
     bookings = list[SlotBooking]()
     cursor = ""
     ended = "true" if with_ended else "false"
-    while slots and _can_have_bookings(event):
+    if not (slots and _can_have_bookings(event)):
+        return bookings
+    while True:
         path = f"/v1/events/{event.id}/slots/bookings"
         page = await visitor.api.read(
             SlotBookingPage, path, item=row_key, limit=limits.PAGE_MAX_ROWS, cursor=cursor, ended=ended
@@ -274,9 +276,10 @@ async def _count_affected_orders(
     visitor: Visitor, event: EventOut, row: SlotRowView, times: RowTimes, fields: Fields
 ) -> int:
     """Count the orders whose time or place changes. For a series, the result is an upper bound."""
-    moved = row.slots
+    moved = row.slots  # a new place or duration affects every slot
     keeps_place = fields.get("place", "").strip() == row_fields(event, row)["place"]
     if keeps_place and times.slot_fields["minutes"] == row.settings.minutes:
+        # If all existing start times remain, slots were only added.
         if {parse_instant(slot.start_time) for slot in row.slots} <= set(times.starts_ms):
             return 0
         pairs = zip(row.slots, times.starts_ms, strict=False)

@@ -72,6 +72,8 @@ def convert_legacy_times(fields: Fields) -> Fields:
 def time_fields(view: SlotRowView) -> Fields:
     """Return the form's values for a row's times. A long run of evenly spaced slots becomes a period."""
     row, slots = view.settings, view.shown_slots
+    # The minutes from each slot's start to the next. A run is a sequence of slots that start `step` minutes
+    # apart.
     gaps = [(later - earlier) // _MINUTE_MS for earlier, later in pairwise(map(start_ms, slots))]
     step = max(row.minutes, min(gaps, default=0))
     runs = [slots[:1]]
@@ -83,6 +85,8 @@ def time_fields(view: SlotRowView) -> Fields:
     pause = 0
     for run in runs:
         starts = [slot.start_time[11:16] for slot in run]  # HH:MM of the ISO timestamp
+        # A row has `offsets` only if its slots do not follow each other directly. `gaps` is empty for a
+        # single slot.
         if row.offsets and gaps and len(run) <= _LISTED_SLOT_TIMES_MAX:
             entries += starts
         else:

@@ -27,7 +27,14 @@ def parse_tax_parts(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any
 
 
 def scale_tax_parts(final_step: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
-    """Scale the tax parts of the last price step proportionally to an earlier price."""
+    """Scale the tax parts of the last price step proportionally to an earlier price.
+
+    Price steps are a ticket type's successive prices. If the regular price of €50 includes food for €20, an
+    early-bird price (`price_minor`) of €40 includes food for €16.
+
+    An amount that could not be parsed is a `ParseFailure` instead of an integer. There are then no parts,
+    and the form reports the error.
+    """
     regular_minor = final_step["price"]["amount_minor"]
     numbers = [regular_minor, price_minor, *(part["amount_minor"] for part in final_step["tax_parts"])]
     if not regular_minor or not all(isinstance(number, int) for number in numbers):

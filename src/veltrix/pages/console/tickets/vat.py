@@ -59,7 +59,9 @@ class VatPages(PageGroup):
         patch = {"categories": ticket_types_with_vat(event, rate)} | sold_vat_choice(fields)
         stored_types = list(msgspec.to_builtins(event.ticket_types))
         is_unchanged = not needs_reason and patch["categories"] == stored_types
-        if is_unchanged and fields.get("keep_sold_vat") == "":
+        # The field is "" to correct the sold tickets, "1" to keep their VAT, and absent if none were sold.
+        corrects_sold_tickets = fields.get("keep_sold_vat") == ""
+        if is_unchanged and corrects_sold_tickets:
             # Correcting sold tickets is preselected and mails invoices, so it requires a changed rate.
             return await _page(visitor, event, fields, notice=visitor.text["tickets"]["vat_unchanged"])
         try:

@@ -86,10 +86,14 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
     shows_dates = (
         len(days) > 1 or len(spec.days) > 1 or spec.planned_end_ms() - spec.planned_start_ms() > limits.DAY_MS
     )
-    held_dates = {local_day(day.planned_start_ms(spec.time_zone), spec.time_zone) for day in spec.held_days()}
+    # While an event has no date, as after a postponement, its days are marked as no longer applying, except
+    # for those that have already taken place.
+    completed_dates = {
+        local_day(day.planned_start_ms(spec.time_zone), spec.time_zone) for day in spec.held_days()
+    }
 
     def heading(day: date) -> str:
         text = fmt.day(day, weekday=True)
-        return text if spec.has_date() or day in held_dates else abandoned_text(text, language)
+        return text if spec.has_date() or day in completed_dates else abandoned_text(text, language)
 
     return [ProgrammeDay(heading(day) if shows_dates else "", items) for day, items in days.items()]

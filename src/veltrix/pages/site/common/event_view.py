@@ -276,7 +276,8 @@ def cancellation_policy_text(
     text = texts(language, "pages")
     fmt = Formatter(language, now_ms, read_later=True)
     has_prices = any(ticket_type.may_cost for ticket_type in spec.ticket_types) and not spec.sells_passes
-    # Buyers cannot cancel at all.
+    # Buyers cannot cancel at all. `returns_ms` is a course's cancellation deadline, or 0 if it cannot be
+    # cancelled.
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if has_prices else ""
     if course is not None:

@@ -142,7 +142,7 @@ def _is_locked_entry(registration: Registration, event: Event, now_ms: int) -> b
         registration.status is RegistrationStatus.ENTERED
         and registration.is_listed()
         and event.spec.draw is not None
-        and bool(event.spec.draw.proves_winners)
+        and bool(event.spec.draw.proves_winners)  # only draws of protocol version 2 or later lock entries
         and event.draw_phase(now_ms) is not DrawPhase.OPEN
     )
 
@@ -308,7 +308,8 @@ class RegistrationViewBuilder:
         """Return an expired order's invitation link, but only to the invited person."""
         order = self._registration
         # After a transfer or a corrected address, the holder may not be the invited person.
-        is_invitee = self._only_ticket is None and order.held_since(order.holder) == 1 and not order.corrected
+        is_first_holder = order.held_since(order.holder) == 1  # holders are numbered from 1
+        is_invitee = self._only_ticket is None and is_first_holder and not order.corrected
         if order.invitation is UNSET or order.status is not RegistrationStatus.EXPIRED or not is_invitee:
             return ""
         return self._signer.invitation(order.event, order.invitation, order.person)
@@ -703,6 +704,8 @@ class RegistrationViewBuilder:
         registration, fmt, spec = self._registration, self._fmt, self._event.spec
         statement = holder_statement((event, booked) for booked, event in self.summed_occurrences)
         is_cancelled = self._event.status is EventStatus.CANCELLED
+        # After the event's cancellation, the organizer may still refund what is neither a fee nor a donation.
+        # A payment is retained if its unrefunded part (`held_minor`) exceeds what is already refundable.
         may_be_refunded = is_cancelled and statement.total_minor > statement.fee_minor + donated_minor(
             registration
         )

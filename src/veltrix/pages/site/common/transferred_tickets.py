@@ -54,6 +54,8 @@ class TransferredTickets:
         """Find the transferred tickets of an order whose buyer holds or held the registration `origin`."""
         if origin.registration.payment is UNSET:
             return []
+        # If the registration is now another buyer's, it was transferred as a whole, and is itself the first
+        # part.
         is_holder = origin.order == order_of(origin.registration)
         parts = await self._split_from(origin, is_origin=True) if is_holder else [origin]
         # The loop also visits the parts that it appends, and so follows chains of transfers.
@@ -78,10 +80,12 @@ class TransferredTickets:
             if any(buyer.order == source.order for buyer in buyers):
                 parts.append(OrderPart(source.event, received, source.order))
             elif is_origin and is_first_buyer(source.registration, source.order):
+                # `previous_order` supplies an order id for the buyer whom the old rules did not record.
                 parts.append(OrderPart(source.event, received, previous_order(received)))
         return parts
 
     async def _rebooked_from(self, source: OrderPart) -> list[OrderPart]:
+        """Find the registration that replaced `source` in a rebooking, if the buyer's money is involved."""
         account = source.registration.account
         order = source.order
         # Registrations from older business rules have no `account` that would name their replacement.

@@ -66,6 +66,7 @@ class _HeldForm(RetryPolicy):
     ) -> None:
         self.body = body
         self.has_waited = False
+        # Repeating is safe until the handler starts. `_hold` then decides by the path and the key.
         self.may_be_repeated = True
         self._receive = request.receive
         self._may_wait = may_wait
@@ -133,7 +134,7 @@ class WaitingPages:
         self._forms_in_progress += 1
         try:
             if body is None or not path.startswith(_CHECKOUT_PATHS):
-                await form.retry(partial(self._queries.head, 0))  # probe the database
+                await form.retry(partial(self._queries.head, 0))  # any read shows that the database works
                 if self._now_s() - began_s >= _FORM_RETRY_S:
                     # A periodic task extends the seat holds that ran out during the outage. Let it run first.
                     await asyncio.sleep(2 * limits.TICK_INTERVAL_S)

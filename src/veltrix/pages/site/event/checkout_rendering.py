@@ -168,7 +168,8 @@ def offered_page(
     if context.payment_warning == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
         page_view = page_view._replace(ways_to_pay=options)
-    # Without a usable payment method, close the sale unless some ticket may be free.
+    # Without a usable payment method, close the sale unless some ticket may be free. That includes a
+    # ticket whose price the buyer chooses (`choice`).
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
         reason_key = context.payment_warning or ("transfers_ended" if spec.payment.transfer else "")
         if reason_key and not any(
@@ -182,6 +183,7 @@ def offered_page(
 
 def changed_terms(pages: Pages, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
     """One sentence for each change of the event since the form was shown."""
+    # The hidden field `terms` holds the fingerprint of the event as the form showed it.
     shown_fingerprint = values.get("terms", "")
     current_fingerprint = terms_fingerprint(event.spec)
     if shown_fingerprint in ("", current_fingerprint):

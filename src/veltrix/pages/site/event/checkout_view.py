@@ -185,6 +185,7 @@ class Checkout:
         self.asks_attendance = self._may_ask_attendance()
         """Whether the event page's form has one choice between the room and online, instead of quantities."""
         if self.asks_attendance:
+            # Preselect the first ticket type that has seats left (`FREE`), or else the first one on sale.
             default = min(
                 page_view.on_sale, key=lambda ticket: ticket.offer is not TicketTypeAvailability.FREE
             )
@@ -201,7 +202,7 @@ class Checkout:
         elif online_types and not set(online_types).isdisjoint(self.steps):
             # Online attendees get the link to join only after paying, so they cannot pay at the door.
             self.page = without_door(page_view)
-        self._addons_fit = assign_addons(self.values, admission_types, addons)
+        self._are_addons_assigned = assign_addons(self.values, admission_types, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
@@ -247,6 +248,7 @@ class Checkout:
         if any(self.values.get(f"s{index}.category") in locked_keys for index in range(count)):
             return []  # a members' ticket is never replaced with a dearer one
         code_type_keys = () if self._code is None else self._code.ticket_types
+        # The access code's ticket types come first.
         keys_on_sale = sorted(
             (ticket.key for ticket in self.page.on_sale if ticket.admits),
             key=lambda key: key not in code_type_keys,
@@ -256,21 +258,27 @@ class Checkout:
         if not self.page.on_sale or (first_requested_key == "" and not is_new_code):
             return []
         candidates = [key for key in keys_on_sale if key in code_type_keys] or keys_on_sale
+        # With several types to choose from, select nothing until the visitor has made a choice.
         has_choice = len(candidates) > 1 or any(map(self.page.is_locked, self.page.tickets))
         if has_choice and (first_requested_key == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)):
             return []
-        to_switch = 0
+        count_to_switch = 0
         if is_new_code and self.applied is not None and keys_on_sale and keys_on_sale[0] in code_type_keys:
-            to_switch = count if self.applied.left is None else self.applied.left
+            count_to_switch = count if self.applied.left is None else self.applied.left
         chosen_keys: list[str] = []
         for index in range(count):
             requested = self.values.get(f"s{index}.category", "")
+            # Keep the requested type if it is on sale, or else take the first of its price steps that is.
             acceptable_keys = [
                 requested,
                 *(step.key for step in price_steps(self._spec, first_step(self._spec, requested))),
             ]
             ticket = next(filter(None, map(self.page.ticket_of, acceptable_keys)), "")
-            if index < to_switch and ticket not in code_type_keys and not self._spec.is_donation(ticket):
+            if (
+                index < count_to_switch
+                and ticket not in code_type_keys
+                and not self._spec.is_donation(ticket)
+            ):
                 ticket = keys_on_sale[0]
             if not (ticket or keys_on_sale):
                 return []
@@ -292,7 +300,7 @@ class Checkout:
             and requested_ticket_count(self.values, self._max_items + 1) > self._max_items
         ):
             return str(self._text["too_many_tickets"].format(count=self.page.tickets_max))
-        if self._addons_fit:
+        if self._are_addons_assigned:
             return self.slots.entry_fault
         requested_addons = (
             addon
@@ -377,7 +385,9 @@ class Checkout:
         if self.page.closed or ticket_type.offer not in ON_SALE or self.page.is_locked(ticket_type):
             max_quantity = 0
         elif self._spec.waitlist is None:
-            last_step = self._spec.ticket_type(next(reversed(ticket_type.steps), ticket_type.key))
+            # A sold-out price step hands over to the next, so only the last step's pools limit the quantity.
+            last_step_key = next(reversed(ticket_type.steps), ticket_type.key)
+            last_step = self._spec.ticket_type(last_step_key)
             max_quantity = min(
                 max_quantity, seats_in_scarcest_pool(self._free, (last_step or ticket_type).pools)
             )
@@ -446,8 +456,8 @@ class Checkout:
         """
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
         uses_left = None if self.applied is None else self.applied.left
-        is_shared = sum(row.ticket_type.is_code_applied for row in rows) > 1
-        if uses_left is not None and uses_left < self.page.tickets_max and is_shared:
+        is_code_shared = sum(row.ticket_type.is_code_applied for row in rows) > 1
+        if uses_left is not None and uses_left < self.page.tickets_max and is_code_shared:
             return False
         if any(len(self._discounted_titles(discount)) > 1 for discount in self._spec.quantity_discounts):
             return False
@@ -474,8 +484,9 @@ class Checkout:
         Within a group whose members are asked nothing else, it does not matter who has which add-on.
         """
         people = self._spec.without_donations(self.steps)
-        is_private = not exclusive_slot_keys(self._spec).isdisjoint(self.slots.fields.values())
-        is_group = is_private or all(item_count(self._spec, key) > 1 for key in people)
+        # A private (exclusive) slot is booked by one group alone.
+        has_private_slot = not exclusive_slot_keys(self._spec).isdisjoint(self.slots.fields.values())
+        is_group = has_private_slot or all(item_count(self._spec, key) > 1 for key in people)
         if is_group and not (self.page.names or self.page.ticket_questions):
             return False
         has_addons = any(line.ticket_type.addon_to is not None for line in self.quote.lines)

@@ -144,6 +144,7 @@ def _view(
     words: _Words,
     fmt: Formatter,
 ) -> DrawView:
+    # `registration.entry` is unset for an order that takes no part in the draw.
     own_entry = (registration.entry or None) if registration else None
     entry_id = protocol.entry_id(registration.id) if registration and own_entry and own_entry.listed else ""
     proof_path = f"/v1/events/{event.id}/draw"
@@ -168,7 +169,7 @@ def _view(
         "sealed",
         list_key,
         source_key,
-        "both" if source_key == "beacon" else "alone",
+        "both" if source_key == "beacon" else "alone",  # the secret decides with the beacon, or alone
         limitation_key,
     )
     return DrawView(

@@ -367,7 +367,8 @@ class PublicEventListPages:
                 event for record in await store.list_recent(organizer) for event in record.value.events
             },
         )
-        # An event can outlast its series, as the sale of passes does.
+        # Leave out the occurrences of older series too. An event that its series no longer lists, such as a
+        # sale of passes that has outlasted the series, counts as standalone.
         return [
             view
             async for view in find_events(self._queries, query)

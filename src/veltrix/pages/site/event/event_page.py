@@ -169,6 +169,7 @@ class EventPages:
         query = lenient_query(request.scope)
         values = _selection_from_query(query)
         step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
+        # A shared page comes from the page cache, and is the same for all visitors.
         is_public = invitee is None and _PERSONAL_FIELDS.isdisjoint(values)
         is_shared = is_public and (step == _TICKETS or query.get("js") == "1")
         if "step" in values and not is_shared:
@@ -338,6 +339,7 @@ class EventPages:
             return await self._explain_failure(request, context, order, code, problem)
         if redirect is not None:
             return redirect
+        # The warning about a duplicate replaces every notice except that of a changed price.
         if order.earlier_order_ms is not None and notice != _PRICE_NOTICE:
             notice = ""
         context = await self._reload(request, context, values)
@@ -535,7 +537,8 @@ def _missing_input(
     # The visitor set all quantities to zero.
     if values.get("s0.category") == "" and any(name.startswith(QUANTITY_PREFIX) for name in values):
         return Feedback()
-    if _lacks_tickets(values, spec) or _new_tickets_need_input(values, added_indexes, spec):
+    has_all_tickets = _add_missing_tickets(values, spec)
+    if not has_all_tickets or _new_tickets_need_input(values, added_indexes, spec):
         return Feedback(notice="seats_added")
     tickets = _ticket_types(values)
     if any(lacks_fields(values, index, spec) for index in range(len(tickets))):
@@ -562,7 +565,9 @@ def _notice_to_confirm(
         return "reserved_stays"
     if has_slot_faults:
         return SLOTS_NOTICE
-    promised_seat = values.get(f"gets.{values.get('s0.category')}", values.get("gets")) == "seat"
+    # The form records whether it promised a "seat" or the "waitlist": by ticket type, and for the order.
+    first_type_key = values.get("s0.category")
+    promised_seat = values.get(f"gets.{first_type_key}", values.get("gets")) == "seat"
     if promised_seat and (slots.waits or _joins_waitlist(view, code, tickets, fmt)):
         return "waits_now"
     return ""
@@ -621,24 +626,24 @@ def _shows_seats_only(request: HttpRequest) -> bool:
     return is_framed(request) and request.scope["path"].endswith("/seats")
 
 
-def _lacks_tickets(values: dict[str, str], spec: EventSpec) -> bool:
-    """Return whether the form must be shown again, because it requests more tickets than it had fields for.
+def _add_missing_tickets(values: dict[str, str], spec: EventSpec) -> bool:
+    """Add the requested tickets that the form had no fields for, and return whether it now has them all.
 
-    Without JavaScript, visitors can change the number and submit at once. New tickets that need no input are
-    added here.
+    Without JavaScript, visitors can change the number and submit at once. If the new tickets need input,
+    none are added, and the form must be shown again.
     """
     count = requested_ticket_count(values, spec.tickets_per_registration)
     missing = [f"s{index}.category" for index in range(1, count) if f"s{index}.category" not in values]
     first_type = values.get("s0.category")
     if not missing or first_type is None:
-        return False
+        return True
     has_required_questions = any(
         question.required and question.scope is QuestionScope.TICKET for question in spec.form.questions
     )
     if has_required_questions or len(spec.ticket_types) > 1:
-        return True
+        return False
     values.update(dict.fromkeys(missing, first_type))
-    return False
+    return True
 
 
 def _new_tickets_need_input(values: dict[str, str], added: Sequence[int], spec: EventSpec) -> bool:

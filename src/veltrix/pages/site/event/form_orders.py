@@ -101,11 +101,12 @@ class FormOrders:
             raise Problem("weak_key")
         if order.values.get("form_version", "") not in ("", str(event.spec.form.version)):
             raise Problem("form_version_outdated")  # a checkbox that was not shown would count as no
-        # `has_ordered`: this browser has been to the payment page. `has_changes`: the buyer must confirm.
-        has_ordered = await self._reservations.browser_order(request, event.id) is not None
-        has_changes = order.has_notice or bool(changed_terms(self._pages, request, order.values, event))
+        went_to_payment = await self._reservations.browser_order(request, event.id) is not None
+        must_confirm = order.has_notice or bool(changed_terms(self._pages, request, order.values, event))
         for _ in range(KEY_ATTEMPTS_MAX):
-            if has_ordered and await self._reservations.is_key_spent(cached_event, order.key, order.values):
+            if went_to_payment and await self._reservations.is_key_spent(
+                cached_event, order.key, order.values
+            ):
                 order.use_next_key()
                 continue
             prepare = partial(self._prepare, request, event, cached_event, order)
@@ -115,18 +116,19 @@ class FormOrders:
             reservation = order.reservation
             # Release the buyer's unpaid order first, and then prepare the new order again.
             if reservation and not await self._is_repeated(envelope):
-                if has_changes:
+                if must_confirm:
                     return None
                 if not await self._reservations.release(request, reservation, cached_event):
                     link = self._links.signer.link(reservation.id, reservation.holder)
                     return self._pages.redirect(request, f"/r/{link}/paid")
                 order.reservation, order.allows_duplicate = None, True
+                # An earlier command, such as the released order, has used up this key.
                 if await self._queries.decision(envelope.id) is not None:
                     order.use_next_key()
                 continue
             if not order.allows_duplicate:
                 order.earlier_order_ms = await self._earlier_order_ms(request, event, envelope)
-            if order.earlier_order_ms is not None or (has_changes and not await self._is_repeated(envelope)):
+            if order.earlier_order_ms is not None or (must_confirm and not await self._is_repeated(envelope)):
                 return None
             outcome = await self._append(request, envelope, cached_event.partition)
             if isinstance(outcome, DecidedCommand):
@@ -161,7 +163,10 @@ class FormOrders:
             if problem.code != "key_reused":
                 raise
             prior = await self._queries.decision(envelope.id)
-            if prior is None or prior[0].outcome is Outcome.ACCEPTED:
+            if prior is None:
+                raise
+            decision, _ = prior
+            if decision.outcome is Outcome.ACCEPTED:
                 raise
             return None
 
@@ -187,7 +192,10 @@ class FormOrders:
     async def _is_repeated(self, envelope: Envelope) -> bool:
         """Return whether a command with the same idempotency key and content has already been decided."""
         prior = await self._queries.decision(envelope.id)
-        return prior is not None and prior[0].fingerprint == envelope.fingerprint
+        if prior is None:
+            return False
+        decision, _ = prior
+        return decision.fingerprint == envelope.fingerprint
 
     async def _earlier_order_ms(self, request: HttpRequest, event: Event, envelope: Envelope) -> int | None:
         """Return when this browser recently registered the same address. A donation or a retry is no
@@ -203,6 +211,7 @@ class FormOrders:
         for at_ms, command_id in orders:
             if command_id == envelope.id:  # a second click
                 return None
+            # Only a queued order has a command id, and may have failed since the cookie was set.
             if not (command_id and await self._has_failed(command_id)):
                 return at_ms if await self._queries.decision(envelope.id) is None else None
         return None

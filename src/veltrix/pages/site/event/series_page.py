@@ -442,7 +442,7 @@ class SeriesPages:
 
     async def _pass_sale_event(self, series: Series) -> EventView | None:
         """Return the event that sells the series' passes, if it is open."""
-        view = await self._load_event(Occurrence(0, "", series.pass_event)) if series.pass_event else None
+        view = await self._event_cache.get(series.pass_event) if series.pass_event else None
         return view if view is not None and view.event.status is EventStatus.OPEN else None
 
     async def published(self, occurrence: Occurrence, *, fresh: bool = False) -> EventView | None:
@@ -484,7 +484,8 @@ class SeriesPages:
         if bookable and not course_state and _is_too_late_to_pay(spec, now_ms):
             note = words["transfers_ended"]
             bookable = False
-        if course_state not in ("", "free", "ask") and not page_view.opens:
+        is_course_unavailable = course_state not in ("", "free", "ask")  # see `_course_state`
+        if is_course_unavailable and not page_view.opens:
             note = ""
             bookable = False
         if page_view.full or (course_state and page_view.waits):
@@ -498,7 +499,8 @@ class SeriesPages:
         venue = spec.localized(self._pages.preferred_languages(request)).venue
         venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
         # With entry slots, show the end too, because the start alone would hide the later entry times.
-        ends = None if all(map(spec.is_addon_row, spec.slot_rows)) else spec.planned_end
+        has_entry_slots = not all(map(spec.is_addon_row, spec.slot_rows))
+        ends = spec.planned_end if has_entry_slots else None
         return OccurrenceView(
             view.event.id,
             *fmt.tile(spec.planned_start, zone),

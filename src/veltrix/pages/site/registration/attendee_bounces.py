@@ -55,6 +55,7 @@ class BouncedAttendeesSection:
         guest_numbers = {
             ticket.number for ticket in registration.tickets() if ticket.active and ticket.payload is not None
         }
+        # The contact may not see the new holder of a transferred ticket.
         guest_numbers -= {
             ticket.number for ticket in registration.guests(with_ended=True) if ticket.is_transferred
         }

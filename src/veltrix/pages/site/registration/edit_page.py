@@ -207,6 +207,10 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
     """
     registration = access.registration
     form = access.cached_event.event.spec.form
+    if access.ticket_number is None:
+        editable = [ticket for ticket in registration.tickets() if ticket.payload is None]
+    else:
+        editable = [ticket for ticket in registration.tickets() if ticket.number == access.ticket_number]
     return [
         TicketFields(
             ticket.number,
@@ -216,8 +220,7 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
                 for question in ticket_questions(form, registration.ticket_types_of(ticket.number))
             },
         )
-        for ticket in registration.tickets()
-        if (ticket.payload is None if access.ticket_number is None else ticket.number == access.ticket_number)
+        for ticket in editable
     ]
 
 

@@ -181,6 +181,7 @@ class AddressProofs:
         # The link stays valid after its own confirmation, so that a second click works. That state has the
         # next holder version and the new address's hash (`person`). Any other holder version invalidates the
         # link.
+        # The next version is usually one higher. `holder_skips` records the exceptions.
         next_version = version_after(token.holder, target.holder_skips)
         state_after_confirmation = (
             next_version,
@@ -348,6 +349,7 @@ class EmailChangeOperations:
             raise Problem("too_many_mails")
         # Add an hour, because the current time is rounded down.
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
+        # An organizer's request has no link, and therefore no `access.holder`.
         holder_version = access.holder or registration.holder
         token = _ConfirmationToken(registration.id, holder_version, email, until_h, access.ticket_number or 0)
         language = await self._mailer.language(person.locale, event.spec, event.organizer, event.id)

@@ -160,7 +160,12 @@ They are replaced with placeholders, so that similar orders can share a cached p
 
 
 class OrderPageBuilder:
-    """Builds an `OrderPage`. `parts` holds the page sections that other features have loaded."""
+    """Builds an `OrderPage`. `parts` holds the page sections that other features have loaded:
+
+    - `together`: the other dates of the order's booking, if it has any.
+    - `other_dates`: the offer to rebook to another date.
+    - `own_pass`: set if the order is a pass for several visits.
+    """
 
     def __init__(
         self,
@@ -188,6 +193,7 @@ class OrderPageBuilder:
     def build(self, colour: str, validity: ValidityLookup) -> OrderPage:
         request = self._payment_request()
         cancellations = list(self._cancellation_options())
+        # `pay_by` is the payment deadline of tickets that are only reserved.
         must_pay_first = request is not None and bool(self._view.pay_by)
         menu = list(self._menu(cancellations))
         dialogs = {item.path for item in menu if item.dialog}
@@ -264,6 +270,7 @@ class OrderPageBuilder:
 
     def _by_card(self, tickets: list[TicketView]) -> Iterator[list[TicketView]]:
         """Yield the tickets of each card. A group shares a card unless a further member has a name."""
+        # A party is the people on one group ticket, or in one private slot.
         parties: dict[int | str, list[TicketView]] = {}
         for ticket in tickets:
             parties.setdefault(self._access.registration.item(ticket.number).party, []).append(ticket)
@@ -277,6 +284,7 @@ class OrderPageBuilder:
         """Return what a card's people have bought, such as "Cabin · 4 x Towel", and their reserved seats."""
         order = self._access.registration
         first, *others = members
+        # `part_of` marks a further member of a group ticket, which is counted only once.
         titles = Counter(
             [first.title, *(other.title for other in others if not order.item(other.number).part_of)]
         )

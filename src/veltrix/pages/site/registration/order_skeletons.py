@@ -121,6 +121,7 @@ class OrderSkeletons:
         """
         order = access.registration
         shape = self._shape(access, builder, other_inputs)
+        # Wherever the link or a ticket number occurs in the model, it gets these named placeholders.
         placeholders.known[access.link] = placeholders.name("link", access.link)
         for index, number in enumerate(order.item_numbers()):
             placeholders.known[number] = placeholders.name(f"number{index}", number)

@@ -379,7 +379,7 @@ class RegistrationRenderer:
             "dialogs": page.dialogs,
             "done": action,
             "awaits_mail": action in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
-            "it": view,
+            "it": view,  # the registration, formatted for display
             "reader_name": view.name,
             "trouble": mail_problem.value,
             "better": suggest_email_correction(email) if may_change_address else None,
@@ -555,6 +555,7 @@ class RegistrationPages:
         except Problem as problem:
             if is_decided(problem):  # the business rules refused, and the registration may have changed
                 access = await self._registrations.resolve_for_page(request)
+            # A draw entry records why its confirmation was refused.
             if access.registration.entry and access.registration.entry.refusal == problem.code:
                 return await self._renderer.page(request, access)  # the page explains the refusal
             return await self._renderer.page(request, access, problem=problem)

@@ -240,6 +240,7 @@ class SlotChoicePages:
                 for addon in _addons_on_sale(spec, ticket, fmt, event_view.pools)
                 if addon.key in alternative_keys
             ],
+            # The tickets that the visitor can select to move along. A private slot offers no such choice.
             party=[]
             if is_adding or private_party(spec, order, item)
             else [
@@ -285,7 +286,7 @@ def _slot_groups(
     for key in exclusive_slot_keys(spec).intersection(own_slot_keys):
         del taken[key]
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
-    if changed_item is ticket:
+    if changed_item is ticket:  # the entry time changes, and not the slot of an add-on
         return picker.entry_groups([ticket.ticket_type], current_slots)
     other_slots = (
         find_slot(spec, addon.slot)

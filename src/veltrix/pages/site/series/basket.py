@@ -126,7 +126,7 @@ class Basket(Checkout):
         is_new_code: bool, is_course: bool,
     ) -> None:  # fmt: skip
         chosen = [offer for offer in offers if offer.is_chosen]
-        # All dates count, so that a tick does not move to another wording when the selection changes.
+        # All dates count, so that an answer stays with its wording when other dates are selected.
         self._reworded = reworded_keys(offer.page.questions + offer.page.ticket_questions for offer in offers)
         page_view = _with_terms_of(page_view, [offer.page for offer in chosen])
         page_view = _with_questions_of(page_view, chosen, self._reworded, fmt)
@@ -216,8 +216,10 @@ class Basket(Checkout):
                 return False
             if shown_steps and shown_steps != date.steps:
                 return False
+        # A date was added to the course or removed from it.
         if self.is_course and len(chosen_events(self.values)) != len(self.dates):
             return False
+        # An answered question has since been reworded for some of the dates.
         if answers_without_variant(self.values, self._reworded):
             return False
         shown_minor = whole_number(self.values.get("total", ""))

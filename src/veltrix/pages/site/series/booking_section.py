@@ -272,10 +272,10 @@ class BookingSection:
         payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
         if not payable:
             return ""
-        others = [
+        unpaid_transferred = [
             occurrence for occurrence in booking.transferred if occurrence.registration.id in transferred_due
         ]
-        count = len({occurrence.event.id for occurrence in (*payable, *others)})
+        count = len({occurrence.event.id for occurrence in (*payable, *unpaid_transferred)})
         due = self._fmt(language).money(
             total_amount_due(payable) + sum(transferred_due.values()), registration.currency
         )

@@ -202,6 +202,7 @@ class PassSections:
         until_ms = valid_until_ms(spec, visit_pass)
         remaining = visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0
         upcoming, past = await self._upcoming_and_past(event.organizer, visit_pass)
+        # A visit's `date` is the event id of its occurrence.
         booked = {visit.value.date for visit in upcoming}
         is_paid = visit_pass.payment_state() is not PaymentState.DUE
         bookable = remaining and is_paid and now_ms < until_ms and not visit_pass.is_test_mode
@@ -350,6 +351,7 @@ class PassPages:
             if faults := list(check_contact("", contact, self._settings.current.private_domains)):
                 raise invalid_body(*faults)
             identity = self._pages.request(access, "withdraw", values)
+            # Gifts are passes that the buyer has given away. The withdrawal covers them too.
             has_gifts = await self._passes.gifts.withdrawable(access)
             await self._passes.gifts.withdraw(access)
             if access.former_holder is None:

@@ -89,6 +89,7 @@ class RebookingSections:
         if alternatives is None:  # it cannot be rebooked; an empty list means that no date has room
             is_cancelled = event.status is EventStatus.CANCELLED and access.registration.status in ACTIVE
             # For a cancelled occurrence, the cancellation mail promised information on this page.
+            # `is_date` is false for the event that sells the series' passes.
             if not (is_cancelled and event.spec.is_date):
                 return None
             # Rebooking may be allowed although no date is available yet, as in a course.
@@ -175,7 +176,11 @@ class RebookingSections:
 
 
 def _claimed_percent(registration: Registration) -> int:
-    """Return 100 to refund only the tickets, or 0 for the default refund, which would include donations."""
+    """Return the `percent` of the refund decision, where 0 means that no percentage is given.
+
+    A decision without a percentage refunds everything, including donations. A percentage applies only to the
+    tickets, so an order with donations gets 100.
+    """
     return 100 if registration.donations() else 0
 
 

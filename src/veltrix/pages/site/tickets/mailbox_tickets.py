@@ -130,7 +130,8 @@ class MailboxTicketsOperations:
         url = self.links.page(match.link)
         name = ""
         needs_code = False
-        if match.link == signer.link(registration.id, registration.holder):
+        is_contact = match.link == signer.link(registration.id, registration.holder)
+        if is_contact:
             (contact,) = await decrypt_payloads(self.ports.vault, registration.event, [registration.payload])
             name = contact.name if contact else ""
             needs_code = needs_mail_code(registration)
@@ -142,5 +143,6 @@ class MailboxTicketsOperations:
 
 
 def _start_text(row: MailboxRegistration, language: str) -> str:
+    # A postponed (`undated`) event shows its former start, labelled as no longer valid.
     start = format_local_datetime(row.starts_at, language)
     return abandoned_text(start, language) if row.undated else start

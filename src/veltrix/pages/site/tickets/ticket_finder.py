@@ -178,7 +178,7 @@ class TicketFinder:
         if not parts or not (
             statement.total_minor
             or statement.payments
-            or statement.arrivals
+            or statement.arrivals  # payments whose money may have moved to other registrations
             or invoices_of(buyer.registration, buyer.order)
         ):
             return None
@@ -186,7 +186,8 @@ class TicketFinder:
         if contact is None or not contact.email:  # erased
             return None
         link = buyer_link(self._link_builder.signer, buyer)
-        return TicketMatch(next(iter(current_events(parts)), event), buyer.registration, link, buyer)
+        event_after_rebookings = next(iter(current_events(parts)), event)
+        return TicketMatch(event_after_rebookings, buyer.registration, link, buyer)
 
     async def _current_events_of(self, organizer: str) -> list[_CurrentEvent]:
         if (now_s := self._clock.monotonic_s()) >= self._fresh_until_s:

@@ -69,6 +69,8 @@ class TicketPage:
             ticket.number: scheduled_validity(spec, registration, ticket.number, pages.formatter(request))
             for ticket in tickets.ticket_views
         }
+        distinct_validities = set(validity_by_ticket.values())
+        common_validity = distinct_validities.pop() if len(distinct_validities) == 1 else None
         awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
             ticket.checked_in for ticket in tickets.ticket_views
         )
@@ -84,7 +86,7 @@ class TicketPage:
             ),
             holder=holder,
             days=validity_by_ticket,
-            day=next(iter(validity_by_ticket.values())) if len({*validity_by_ticket.values()}) == 1 else None,
+            day=common_validity,
             link=tickets.access.link,
             single=tickets.access.ticket_number,
             zone=spec.time_zone,

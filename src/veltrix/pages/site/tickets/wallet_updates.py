@@ -281,6 +281,7 @@ class WalletUpdates:
         return None
 
     async def _schedule_updates(self, _organizer: str, subject: str) -> None:
+        # The subject is a registration or an event. A record's `about` is the id of its registration.
         field = "about" if subject.startswith(REGISTRATION) else "event"
         async for record in self.passes.scan(_NO_ORGANIZER, **{field: subject}):
             await self.passes.make_due(record, self._ports.clock.now_ms())
@@ -373,6 +374,7 @@ class WalletUpdates:
             about=content.registration,
             expires_ms=expires_ms,
         )
+        # Schedule the daily check.
         await self.passes.make_due(await self.passes.get(_NO_ORGANIZER, record_id), now_ms + limits.DAY_MS)
 
 

@@ -35,6 +35,7 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     if kind.spec.with_invoice or is_payment_reminder:
         for invoice in open_invoices(registration, order):
             if invoice not in attached:
+                # A replacement invoice and its credit note both name the replaced invoice in `about`.
                 cancellations = [
                     note
                     for note in invoices

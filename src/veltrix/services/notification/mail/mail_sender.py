@@ -260,6 +260,7 @@ def _is_mandatory_draw_mail(content: _Content) -> bool:
         return False
     registration = content.registration
     is_entrant = content.notice.recipient == registration.person and not registration.is_passed_on
+    # `removal` is set if the entry was taken off the list before the draw closed.
     was_on_draw_list = registration.entry and (registration.entry.listed or registration.entry.removal)
     return bool(is_entrant and was_on_draw_list) and content.notice.kind != NoticeKind.UNVERIFIED
 

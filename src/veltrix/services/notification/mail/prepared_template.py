@@ -268,6 +268,8 @@ class PreparedTemplate:
         spec = event.spec
         self._sender = sender = sender.with_branding(branding, variant.sender)
         self._locale = locale = variant.locale
+        # The layout says which parts the mail has. For example, `codes` are the QR codes, `method` is that of
+        # the calendar file, and `passes_tickets` means that the template is given the ticket lines.
         self.layout = layout = _layout(variant, custom)
         language = written_language(custom.draft.locale if custom else locale, spec, branding.languages)
         # Regional date and number formats apply only to built-in texts, so custom texts do not change.
@@ -733,4 +735,5 @@ def locale_of(event: Event, locale: str) -> str:
     known = dict.fromkeys(tag for text in texts if text is not None for tag in text.values)
     tag = best_tag((locale,), known) or ""
     language = language_of(locale, spec.title.default)
+    # Keep the text's tag, such as "de-CH", only if it belongs to the language of the mail.
     return tag if language_of(tag, spec.title.default) == language else language

@@ -442,6 +442,7 @@ def _variant(
 
 def _with_changed_items(variant: Variant, fact: Fact, order: Registration) -> Variant:
     if variant.kind is NoticeKind.MONEY_KEPT:
+        # A kept fee moves to the pot `FEE`, whereas a kept donation moves to `PRICE`.
         return variant._replace(keeps_donation={entry.to_pot for entry in fact.entries} == {Pot.PRICE})
     if variant.kind is NoticeKind.TICKET_CANCELLED and variant.is_donation:
         has_lost_ticket = any(map(fact.is_about, order.tickets(with_ended=True)))
@@ -464,6 +465,7 @@ def _used_tickets_news(data: NoticeData) -> str:
     event = data.event
     if data.registration.status is not RegistrationStatus.CONFIRMED or event.spec.postponed_ms:
         return ""
+    # A revalidation makes used tickets valid again: check-ins before `revalidated_ms` no longer count.
     if event.moves.revalidated_ms > (data.fact.event_after or event).changed_ms:
         return "valid_again"
     has_new_start = "starts_local" in (data.fact.reason or "").split(",")
@@ -500,12 +502,14 @@ def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     """Return whether the organizer added the registration, and the amount due can be paid online."""
     payment_terms = data.event.spec.payment
     tickets = data.registration.priced_units(with_ended=True)
+    # `arranged` is the payment arrangement of a ticket that the organizer added.
     is_due = balance.statement.due_minor > 0 and tickets[0].arranged is not UNSET
     return is_due and payment_terms is not None and payment_terms.online is not None
 
 
 def _covers_other_occurrences(registration: Registration, files: Sequence[Attachment]) -> bool:
     """Return whether the order or an attached invoice also covers other occurrences of the series."""
+    # A rebooked order continues in a registration for another occurrence.
     if registration.account and registration.account.rebooked:
         return True
     attached = {file.number for file in files}
@@ -587,6 +591,7 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
             by_online = sources[-1] is MoneySource.PROVIDER
             by_transfer = sources[-1] is MoneySource.TRANSFER
     elif kind is NoticeKind.DAY_CANCELLED:
+        # `automatic_minor` is the amount that the payment provider will refund by itself.
         by_online = any(line.automatic_minor for line in statement_of(data.event, data.registration).payments)
     return Details(by_transfer=by_transfer, by_online=by_online, is_test_mode=data.registration.is_test_mode)
 

@@ -82,11 +82,13 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
 def _books_again(data: NoticeData) -> bool:
     """Whether a cancelled slot has ended a ticket, so that the mail offers to book another time."""
     order = data.registration
-    has_lost_ticket = data.fact.ticket_number is None or any(
-        map(data.fact.is_about, order.tickets(with_ended=True))
+    is_about_whole_order = data.fact.ticket_number is None
+    has_lost_ticket = is_about_whole_order or any(map(data.fact.is_about, order.tickets(with_ended=True)))
+    # Only a cancellation mail makes the offer, and not for a `visit`, which was booked with a pass.
+    offers_booking = (
+        data.notice.kind in (NoticeKind.CANCELLED, NoticeKind.TICKET_CANCELLED) and not order.visit
     )
-    is_for_buyer = data.notice.kind in (NoticeKind.CANCELLED, NoticeKind.TICKET_CANCELLED) and not order.visit
-    return data.fact.reason == SLOT_CANCELLED and has_lost_ticket and is_for_buyer
+    return data.fact.reason == SLOT_CANCELLED and has_lost_ticket and offers_booking
 
 
 def _has_lost_last_slot(data: NoticeData) -> bool:

@@ -67,7 +67,7 @@ class TicketLine(NamedTuple):
     position: int
     """The ticket's position within its registration; 0 on the line of a whole group."""
     ticket_kind: str
-    """The value of `Ticket.kind`; empty for a member who is listed below the line of the group."""
+    """The key of the ticket type and slot; empty for a member who is listed below the line of the group."""
     price_minor: int
     currency: str
     status_label: str
@@ -86,7 +86,7 @@ class TicketLine(NamedTuple):
     rates: Rates = ()
     """The VAT rates at which the ticket was charged."""
     party: int | str = 0
-    """The value of `Ticket.party`."""
+    """A key that the people on one group ticket, or in one private slot, share."""
 
     def without_prices(self) -> TicketLine:
         return self._replace(
@@ -561,6 +561,7 @@ def with_one_code_per_group(tickets: Sequence[TicketLine]) -> list[TicketLine]:
             continue
         for other in others:
             last = lines[-1]
+            # Merge a further member of a group ticket into that ticket's line.
             if other.part_of == last.number:
                 lines[-1] = last._replace(
                     addons=(*last.addons, *other.addons), seats=(*last.seats, *other.seats)

@@ -246,6 +246,7 @@ class Foundation:
                 externals.console.members, signer, ports.clock, ports.entropy, stores.series
             )
         members = None if self.sign_ins is None else ConsoleMembers(self.sign_ins)
+        # Actors are whoever can make a change: API keys, console members and door devices.
         self.actors = ActorDirectory(
             ports.access, members, DoorDevices(ports.documents, ports.entropy, signer)
         )
@@ -282,6 +283,7 @@ class Foundation:
         self.billing = self._build_billing()
         self.journal_balance = BalanceCheck(ports.journal, self.meters)
         self.journal = self._build_journal()
+        # Queues the webhooks about records, which change without a fact.
         self.record_webhooks = RecordWebhooks(
             self.ports.queries, self.ports.clock, self.notification, stores.changes, stores.restores
         )

@@ -51,6 +51,7 @@ def with_address(context: Context, body: Transfer, registration: Registration) -
     after = after_change(
         context, registration, person=body.person, payload=body.payload, holder=registration.holder + 1
     )
+    # `friends` lists the tickets that guests have not claimed yet, whose links must stay valid.
     guest_ticket_numbers = body.friends or ()
     after.items = tuple(
         replace(ticket, holder=ticket.holder + 1)

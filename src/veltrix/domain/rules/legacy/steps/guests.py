@@ -76,7 +76,7 @@ def renew_codes(before: Registration, after: Registration) -> None:
     mailed = before.mailed_tickets()
     after.items = tuple(
         replace(_with_new_code(ticket), renewed=(*(ticket.renewed or ()), ticket.holder + 1))
-        if ticket in mailed  # those of the contact have changed already
+        if ticket in mailed  # false for the contact's own tickets, whose `holder` has already risen
         else ticket
         for ticket in after.items
     )

@@ -96,12 +96,12 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
     after = after_change(context, registration)
     others = _OtherDates(body.others or (), body.others_paid_minor or 0)
-    head = _Header(body.prefix, body.language, after.holder, body.payload, others, body.elsewhere or ())
+    header = _Header(body.prefix, body.language, after.holder, body.payload, others, body.elsewhere or ())
     if corrects:
         # Address the holder of the last invoice, or the original buyer (holder 1) if there is no invoice.
         holder = registration.invoices[-1].holder if registration.invoices else 1
-        head = replace(head, holder=holder, elsewhere=passed_tickets(registration))
-    _issue(context.event_state, after, context.now_ms, head, context.state.rules_version)
+        header = replace(header, holder=holder, elsewhere=passed_tickets(registration))
+    _issue(context.event_state, after, context.now_ms, header, context.state.rules_version)
     if after.invoices == registration.invoices:
         return refused(
             Refusal.NOT_ACTIVE, f"the registration is {registration.status}, and nothing was paid for it"
@@ -177,8 +177,8 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int, rules_
     ):
         lines = invoice_lines(event.event, after, wish.language, rules_version)
         if any(line.price_minor for line in lines) and not methods.is_test_mode(after):
-            head = _Header(wish.prefix, wish.language, after.holder, wish.payload)
-            _issue(event, after, now_ms, head, rules_version)
+            header = _Header(wish.prefix, wish.language, after.holder, wish.payload)
+            _issue(event, after, now_ms, header, rules_version)
 
 
 def pass_on_invoice(result: StepResult) -> None:
@@ -214,6 +214,7 @@ def pass_on_invoice(result: StepResult) -> None:
     )
     if lines:
         payload = payload_of(before)
+        # Holder versions begin at 1, so 0 says that the invoice's buyer never held the new registration.
         new_registration.invoices = (replace(invoice, lines=lines, payload=payload, received=True, holder=0),)
 
 

@@ -250,6 +250,7 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
     if is_paid(after):
         kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
     elif amount_minor > 0 and can_return(context, after, person):
+        # A late payment reinstates the expired tickets. Their add-ons must win back their places below.
         kind = FactKind.REGISTRATION_CONFIRMED
         after.status = RegistrationStatus.CONFIRMED
         reason = LATE_PAYMENT
@@ -345,7 +346,7 @@ def _with_paid_addons(
         if ticket.addon is UNSET or ticket.price_minor > left_minor:
             continue
         if ticket.held_until_ms is None:
-            if free is None or not _can_return_addon(context, tickets, ticket, free):
+            if free is None or not _can_reinstate_addon(context, tickets, ticket, free):
                 continue
             for pool, count in context.event_state.need_of((ticket.ticket_type,)):
                 free[pool] -= count
@@ -354,7 +355,7 @@ def _with_paid_addons(
     return tuple(tickets)
 
 
-def _can_return_addon(context: Context, tickets: list[Ticket], item: Ticket, free: dict[str, int]) -> bool:
+def _can_reinstate_addon(context: Context, tickets: list[Ticket], item: Ticket, free: dict[str, int]) -> bool:
     """Whether an add-on that was not paid in time can have its place again."""
     if item.addon is UNSET or item.addon.status is not AddOnStatus.EXPIRED:
         return False

@@ -111,11 +111,12 @@ def _with_refund(
     )
     if context.state.rules_version < DATED_MONEY:
         return payment
+    # A refund normally goes the way that its money came. In two cases, the command's source applies instead.
     source = taken[0].source if taken else MoneySource.BY_HAND
     if body.source and (source is MoneySource.PROVIDER or not taken):
         source = body.source  # an online payment may be refunded manually
     elif body.source is MoneySource.TRANSFER and context.state.rules_version >= SENT_BACK:
-        source = body.source
+        source = body.source  # any money may be refunded by bank transfer
     refund = Money(source, amount_minor, body.reference, context.now_ms, taken=tuple(taken))
     return with_returned(payment, refund)
 
@@ -286,7 +287,10 @@ def _unpaid_minor(context: Context, registration: Registration) -> int:
 def _share_for_transferred(
     context: Context, giver: Registration, amount_minor: int, not_for: Container[int]
 ) -> int:
-    """How much of what arrived is for tickets that were passed on."""
+    """Return the part of a payment that exceeds the giver's own debt and pays for transferred tickets.
+
+    The payment must not pay for the tickets whose numbers are in `not_for`.
+    """
     if amount_minor <= 0:
         return 0
     takers = passed_on_from(context.event_state, giver, not_for=not_for)

@@ -451,8 +451,7 @@ def _split(context: Context, body: Transfer, registration: Registration, ticket:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
     transferred = [ticket, *addon_tickets(registration, ticket.number)]
     new_numbers = {
-        ticket.number: number
-        for number, ticket in enumerate(transferred, context.event_state.next_ticket_number)
+        item.number: number for number, item in enumerate(transferred, context.event_state.next_ticket_number)
     }
     received_items = tuple(
         _as_received(item, new_numbers[item.number], new_numbers[ticket.number]) for item in transferred
@@ -460,8 +459,8 @@ def _split(context: Context, body: Transfer, registration: Registration, ticket:
     remaining = after_change(context, registration)
     remaining.set_tickets(
         tuple(
-            replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket
-            for ticket in registration.items
+            replace(item, active=False, passed_on=True) if item.number in new_numbers else item
+            for item in registration.items
         )
     )
     new_registration = Registration(
@@ -480,11 +479,11 @@ def _split(context: Context, body: Transfer, registration: Registration, ticket:
     if registration.payment is not UNSET:
         # What is only held has not been paid yet, so it keeps no money.
         unpaid_last = context.state.rules_version >= _UNPAID_LAST
-        kept_minor = owed_first(remaining) if unpaid_last else methods.total_minor(remaining)
+        staying_minor = owed_first(remaining) if unpaid_last else methods.total_minor(remaining)
         moved_minor = max(
-            0, min(methods.total_minor(new_registration), registration.payment.paid_minor - kept_minor)
+            0, min(methods.total_minor(new_registration), registration.payment.paid_minor - staying_minor)
         )
-        paid_parts = (part for ticket in transferred for part in paid_for(ticket))
+        paid_parts = (part for item in transferred for part in paid_for(item))
         remaining.payment, moved_money = without_money(registration.payment, moved_minor, first=paid_parts)
         new_registration.payment = methods.passed_on(registration.payment, moved_minor, tuple(moved_money))
     if registration.status is RegistrationStatus.HELD:

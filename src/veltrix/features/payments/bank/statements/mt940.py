@@ -18,6 +18,7 @@ from veltrix.features.payments.bank.statements.transactions import (
 )
 
 _TAG: Final = re.compile(r"^:(\d\d[A-Z]?|NS):", re.MULTILINE)
+# The start of an opening balance (:60:) or of a transaction (:61:), up to its six-digit date.
 _STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
 _BALANCE: Final = re.compile(r"[CD]?\d{6}(?P<currency>[A-Z]{3})")
 _FLOOR_LIMIT: Final = re.compile(r"(?P<currency>[A-Z]{3})")

@@ -75,10 +75,8 @@ def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]
         )
     else:
         # No heading was recognized. Skip the first non-empty row if it looks like a heading.
-        start = next((index for index, row in enumerate(rows, 1) if row and _may_be_heading(row)), 0)
-        # `start` is the index after that row. A row with content above it is not a heading.
-        if any(rows[: max(start - 1, 0)]):
-            start = 0
+        first_index = next((index for index, row in enumerate(rows) if row), None)
+        start = first_index + 1 if first_index is not None and _may_be_heading(rows[first_index]) else 0
         table = StatementTable(rows, start, bank_columns.guess_columns([row for row in rows[start:] if row]))
     if chosen:
         fields = {column_index(letters): StatementField(field) for letters, field in chosen.items()}

@@ -72,7 +72,8 @@ class Disputes:
         payment = draft.value
         document = draft.document
         status = draft.value.dispute_status
-        if payment.dispute != payment.announced_dispute or payment.announced_status not in (None, status):
+        has_status_changed = payment.announced_status is not None and payment.announced_status != status
+        if payment.dispute != payment.announced_dispute or has_status_changed:
             was_disputed, _ = payment.announced_dispute
             is_new = payment.disputed and not was_disputed
             kind = ChangeKind.DISPUTE_OPENED if is_new else ChangeKind.DISPUTE_CHANGED

@@ -147,6 +147,7 @@ class ProviderStatements:
         await self._progress.update(
             organizer,
             payment.value.provider,
+            # The rows have changed, so the next reading must sum all of them again.
             lambda progress: progress and msgspec.structs.replace(progress, is_balanced=False),
             now_ms,
         )
@@ -164,6 +165,8 @@ class ProviderStatements:
         for account_id in live_ids:
             record = await self._load_or_create_progress(organizer, account_id)
             with nullcontext() if required else suppress(PortError):
+                # Continue until a finished reading covers `until_ms`, or the provider refuses during this
+                # call.
                 while record.value.previous.at_ms < until_ms and record.value.refused_ms < now_ms:
                     saved = await self._step(record)
                     record = saved or await self._load_or_create_progress(organizer, account_id)
