@@ -30,7 +30,7 @@ def list_(
     refuse_alias(config, organizer)
     from veltrix.cli.common.output import console, print_json, print_table
 
-    rows = [_event_json(view) for view in _events(config, organizer)]
+    rows = [event_row(view) for view in _events(config, organizer)]
     if as_json:
         print_json(rows)
         return
@@ -52,7 +52,8 @@ def list_(
     print_table(table)
 
 
-def _event_json(view: EventView) -> dict[str, Any]:
+def event_row(view: EventView) -> dict[str, Any]:
+    """Return what the list shows of an event."""
     import msgspec
 
     from veltrix.formats.formatting.formats import format_iso_local

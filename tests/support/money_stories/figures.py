@@ -42,6 +42,7 @@ async def figures_equal_the_count(player: Player) -> list[Violation]:
     sightings += [sighting async for sighting in _in_sales_report(player, counts)]
     if isinstance(player.transport, InProcessTransport):  # a cluster shows only its API
         sightings += [sighting async for sighting in _in_console(player, counts)]
+        sightings += [sighting async for sighting in _in_mail_and_command(player.transport, counts)]
     return [
         Violation(Law.FIGURES, f"{name} is wrong in {where}", f"{value} instead of {count[name]}")
         for where, shown, count in sightings
@@ -168,6 +169,21 @@ async def _in_console(player: Player, counts: dict[Event, Counter[str]]) -> Asyn
             yield "a series' page", _on_page(await member.open(f"/console/series/{series}/money")), total
         elif sales := re.search(r"€[\d,.]*\d(?!.*€)", main_text(await member.open("/console"))):
             yield "the list of events", {"sales_minor": _number(sales[0])}, total
+
+
+async def _in_mail_and_command(
+    transport: InProcessTransport, counts: dict[Event, Counter[str]]
+) -> AsyncIterator[Sighting]:
+    rows = {row["id"]: row for row in await transport.listed_events()}
+    lines = await transport.summary_lines()
+    for event, count in counts.items():
+        places = rows[event.id]["places"]
+        yield "veltrix events", {"taken": places["taken"]}, count
+        if line := lines.get(event.id):
+            shown = {"tickets": line.tickets, "sales_minor": _number(line.paid or "0")}
+            if not places["private_slots"]:  # otherwise the mail counts slots
+                shown["taken"] = line.taken
+            yield "the daily mail", shown, count
 
 
 async def _series_of(player: Player) -> str | None:

@@ -10,8 +10,9 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
+from functools import partial
 from random import Random
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
@@ -26,12 +27,17 @@ from tests.support.storage import reloading_decider
 from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
+from veltrix.cli.events import event_row
 from veltrix.domain import limits
+from veltrix.features.tasks.announcer import SaleLine, sale_line
+from veltrix.features.tasks.news import NotificationState, Sale
 from veltrix.formats.encoding.wire import decode_command
+from veltrix.formats.formatting.formatter import Formatter
 from veltrix.foundation.jobs import due_times
 from veltrix.foundation.records.fact_reader import REACTION_CURSOR_S
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.ports.log import Appended, Record
+from veltrix.ports.paging import all_events
 from veltrix.ports.registration import ConsolePorts
 from veltrix.services.notification.config import NotificationConfig
 from veltrix.services.notification.service import NotificationService
@@ -240,6 +246,23 @@ class InProcessTransport:
         yield browser
         for member in await self._members.members(self.organizer):
             await self._members.remove(member.id)
+
+    async def listed_events(self) -> list[dict[str, Any]]:
+        """Return the rows of `veltrix events list`."""
+        return [event_row(view) async for view in all_events(self._platform.ledger, self.organizer)]
+
+    async def summary_lines(self) -> dict[str, SaleLine]:
+        """Return, for each event that it watches, the line of a daily mail that covers all sales so far.
+
+        Waiting for the morning's real mail would let the story's deadlines pass.
+        """
+        tasks = self._platform.service.features.tasks.list
+        listing = await tasks.review(self.organizer, partial(asyncio.sleep, 0))
+        state = NotificationState(summary_ms=1, counts_sales=True)
+        sales = {event: Sale(event, 0, 0) for event in listing.snapshots}
+        sales |= {sale.event: sale for sale in state.take_sales(listing, "UTC", self._clock.now_ms())}
+        fmt = Formatter("en", self._clock.now_ms())
+        return {event: sale_line(sale, listing, fmt) for event, sale in sales.items()}
 
     async def row_differences(self) -> list[str]:
         return await platform_row_differences(self._platform, self.organizer)

@@ -25,11 +25,12 @@ from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable
 from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import rules_for_refund
-from veltrix.domain.rules_versions import Since
+from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.features.bulk import ticket_discontinuation
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.bulk.job_reports import ItemResult, JobReports, explain_problem
+from veltrix.features.bulk.keeping import keeping_of
 from veltrix.features.bulk.tags import TagChanges
 from veltrix.features.bulk.ticket_discontinuation import (
     DiscontinuationProgress,
@@ -104,7 +105,8 @@ class Action(StrEnum):
     cancels only orders for which no money has arrived or may be on its way. `ask_to_confirm` lets such orders
     expire unless their buyers confirm them by mail within a day. `cancel_tickets` and `move_tickets`
     discontinue one category for everybody. `release_overdue` ends the grace period of bank transfers.
-    `mark_refunded` notes that you have refunded tickets that were paid elsewhere."""
+    `mark_refunded` notes that you have refunded tickets that were paid elsewhere. `keep_money` retains all
+    undecided money and the prices at a cancelled event, except for guaranteed refunds."""
 
     APPROVE = "approve"
     DECLINE = "decline"
@@ -122,6 +124,7 @@ class Action(StrEnum):
     MOVE_TICKETS = "move_tickets"
     RELEASE_OVERDUE = "release_overdue"
     MARK_REFUNDED = "mark_refunded"
+    KEEP_MONEY = "keep_money"
 
 
 class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -183,6 +186,7 @@ class ActionProgress(DiscontinuationProgress):
     """Whether execution has begun and the preview's report has been cleared."""
     plan: list[_RegistrationPlan] | UnsetType = UNSET
     """The requests that the next step sends."""
+    kept_minor: int | UnsetType = msgspec.field(default=UNSET, name="kept")
 
     def add_refund(self, refund_minor: int, unsent_minor: int) -> None:
         """Add a refund to the preview's totals, counting the part that cannot be sent separately."""
@@ -318,6 +322,8 @@ class BulkActionOperations:
             await self._gateway.require_rules(
                 cached_event.partition, rules_for_refund(cached_event.event, percent)
             )
+        if body.action is Action.KEEP_MONEY:
+            await self._gateway.require_rules(cached_event.partition, Fix.CANCELLED_EVENT_MONEY_KEPT.since)
         if body.action in APPLICATION_DECISIONS:
             await self._gateway.require_rules_for(cached_event.partition, Approve(registration=""))
 
@@ -541,6 +547,9 @@ class BulkActions:
                 plan.requests.append((f"{path}/refunds", {"payment": payment, "amount_minor": amount_minor}))
         elif action is Action.RETURN_PART:
             plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
+        elif action is Action.KEEP_MONEY:
+            decisions = keeping_of(event, registration).decisions
+            plan.requests = [(f"{path}/money-returns", {"keep": True})] * decisions
         elif action in (Action.CANCEL, Action.RELEASE_UNPAID):
             is_suspicious = action is Action.RELEASE_UNPAID and "suspicious" in params.people
             plan.requests = [(f"{path}/cancel", {"suspicious": True} if is_suspicious else {})]
@@ -554,18 +563,21 @@ class BulkActions:
         elif action is Action.CONFIRM:
             plan.requests = [(f"{path}/confirm", {})]
         else:
-            # Only `CHECK_IN` is left: scan the code of each ticket that is not checked in yet.
-            sign_ticket = self._signer.ticket_code
-            day = event.spec.current_day(self._ports.clock.now_ms())
-            plan.requests = [
-                (
-                    f"/v1/events/{registration.event}/check-ins",
-                    {"ticket": sign_ticket(registration.event, ticket.number, ticket.holder)},
-                )
-                for ticket in registration.tickets()
-                if not ticket.is_checked_in(day) and ticket.passed_on is UNSET
-            ]
+            plan.requests = self._check_in_requests(event, registration)  # the only action that is left
         return plan
+
+    def _check_in_requests(self, event: Event, registration: Registration) -> list[tuple[str, Any]]:
+        """Return a scan of the code of each ticket that is not checked in yet."""
+        sign_ticket = self._signer.ticket_code
+        day = event.spec.current_day(self._ports.clock.now_ms())
+        return [
+            (
+                f"/v1/events/{registration.event}/check-ins",
+                {"ticket": sign_ticket(registration.event, ticket.number, ticket.holder)},
+            )
+            for ticket in registration.tickets()
+            if not ticket.is_checked_in(day) and ticket.passed_on is UNSET
+        ]
 
     async def _execute(self, context: _Context, plan: _RegistrationPlan) -> ItemResult:
         """Send the requests for one registration. Idempotent."""
@@ -623,6 +635,15 @@ def _add_to_preview(
             registration, cancelled=event.status is EventStatus.CANCELLED, percent=percent
         )
         progress.add_refund(refund_minor, unsent_minor)
+    elif params.action is Action.KEEP_MONEY:
+        keeping = keeping_of(event, registration)
+        if not keeping.decisions:
+            return False
+        progress.kept_minor = (progress.kept_minor or 0) + keeping.kept_minor
+        unsent_minor = unsent_refunds.unsendable_minor(
+            registration, cancelled=event.status is EventStatus.CANCELLED
+        )
+        progress.add_refund(keeping.refund_minor, min(keeping.refund_minor, unsent_minor))
     elif not _applies(params, event, registration, day):
         return False
     elif params.action in DISCONTINUATIONS:

@@ -71,7 +71,8 @@ class JobOut(msgspec.Struct):
     `order` holds the job's parameters. `begun`: the job was started after its preview. `total` is 0 while the
     number of items is unknown. `give_back_minor` is the amount that the job refunds, or that becomes
     refundable through its cancellations. `unsent_minor` is also owed, but is not sent because of a chargeback
-    or a failed refund. `record_minor` is the amount that the job records as paid.
+    or a failed refund. `record_minor` is the amount that the job records as paid, and `kept_minor` the
+    amount that it retains.
 
     For a monthly accounting export, `taxes` covers invoiced sales, `taxes_uninvoiced` payments without an
     invoice, and `taxes_together` both. `open_invoices` lists the first invoices that were unpaid at the end
@@ -97,6 +98,7 @@ class JobOut(msgspec.Struct):
     give_back_minor: int | UnsetType = UNSET
     unsent_minor: int | UnsetType = UNSET
     record_minor: int | UnsetType = UNSET
+    kept_minor: int | UnsetType = UNSET
     taxes: list[TaxSum] | UnsetType = UNSET
     taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
     taxes_together: list[TaxSum] | UnsetType = UNSET
@@ -164,6 +166,7 @@ class _PublicProgress(AccountingProgress):
     mails: int | UnsetType = UNSET
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
+    kept_minor: int | UnsetType = msgspec.field(default=UNSET, name="kept")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
     ticket_count: int | UnsetType = msgspec.field(default=UNSET, name="seats")
 
@@ -199,6 +202,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         give_back_minor=progress.refund_minor,
         unsent_minor=progress.unsent_minor or UNSET,
         record_minor=progress.payments_minor,
+        kept_minor=progress.kept_minor,
         taxes=progress.taxes,
         taxes_uninvoiced=progress.taxes_uninvoiced,
         taxes_together=progress.taxes_together,

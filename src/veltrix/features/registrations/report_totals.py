@@ -278,6 +278,11 @@ def _was_replaced(registration: Registration, ticket: Ticket) -> bool:
         return True
     if payment is UNSET or payment.method is not PaymentMethod.ONLINE or ticket.arranged:
         return False
+    # The checkout replaces neither a booking of several dates nor an order that was approved or transferred.
+    if registration.booking or registration.approved or registration.former_holders:
+        return False
+    if ticket.checked_in_ms is not None:
+        return False
     was_paid = bool(account.payments if account else payment.paid_minor or payment.returned)
     return registration.has_price() and not was_paid
 

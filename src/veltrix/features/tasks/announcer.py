@@ -121,7 +121,7 @@ class NewsAnnouncer:
                 if key.can_access_event(sale.event) and sale.event in listing.views
             ]
             if subscriber.wants_summary and sales:
-                lines = [_sale_line(sale, listing, fmt) for sale in sales[:_NEWS_LINES_MAX]]
+                lines = [sale_line(sale, listing, fmt) for sale in sales[:_NEWS_LINES_MAX]]
                 tickets = sum(sale.tickets for sale in sales)
                 summary = SummaryMail(
                     fmt.language, url, lines, tickets, len(_tasks_to_mail(listing.tasks, key))
@@ -145,7 +145,7 @@ def _formatter(news: News, language: str = "") -> Formatter:
     )
 
 
-def _sale_line(sale: Sale, listing: TaskListing, fmt: Formatter) -> SaleLine:
+def sale_line(sale: Sale, listing: TaskListing, fmt: Formatter) -> SaleLine:
     view = listing.views[sale.event]
     currency = view.event.spec.ticket_types[0].currency
     sales = fmt.money(sale.sales_minor, currency) if sale.sales_minor else ""

@@ -86,11 +86,19 @@ class NotificationState(msgspec.Struct):
     def take_sales(self, listing: TaskListing, zone: str, now_ms: int) -> list[Sale]:
         """Return the sales since the last summary and record the new totals, at most once each morning.
 
-        The first call only records the totals.
+        The first call only records the totals, and so does the first call after an update from 1.2.0.
         """
         # Wait until the totals of every event have been computed at least once.
         has_all_totals = all(snapshot.counted_ms for snapshot in listing.snapshots.values())
-        if not has_all_totals or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
+        if not has_all_totals:
+            return []
+        if not self.counts_sales:
+            self.sold = {
+                event: (snapshot.tickets, snapshot.sales_minor)
+                for event, snapshot in listing.snapshots.items()
+            }
+            self.summary_ms, self.counts_sales = now_ms, True
+        if now_ms < _next_morning_ms(self.summary_ms, zone):
             return []
         sales = []
         previous_totals, self.sold = self.sold, {}
@@ -101,11 +109,11 @@ class NotificationState(msgspec.Struct):
             has_moved = view.event.created_ms < self.summary_ms < view.event.moves.rescheduled_ms
             tickets_before, sales_before_minor = previous_totals.get(event, totals if has_moved else (0, 0))
             sale = Sale(event, snapshot.tickets - tickets_before, snapshot.sales_minor - sales_before_minor)
-            # Report nothing on the first call, or for an event that had ended by the last summary.
-            is_news = self.counts_sales and self.summary_ms < view.event.spec.effective_end_ms()
+            # Report nothing for an event that had ended by the last summary.
+            is_news = self.summary_ms < view.event.spec.effective_end_ms()
             if is_news and (sale.tickets or sale.sales_minor):
                 sales.append(sale)
-        self.summary_ms, self.counts_sales = now_ms, True
+        self.summary_ms = now_ms
         return sorted(
             sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.planned_start_ms())
         )

@@ -18,12 +18,12 @@ import msgspec
 from markupsafe import Markup
 
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.features.events.beacon_status import BeaconStatus
 from veltrix.features.organizers.presentations import PresentationOut
 from veltrix.formats.formatting.markdown import markdown_to_html
 from veltrix.formats.formatting.venues import takes_online_seat
 from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.pages.console.common.event_sentences import EventSentences
 from veltrix.pages.console.common.events import payment_account, text_of
 from veltrix.pages.console.common.invoice_details import invoice_details, lacks_exemption_reason
@@ -31,7 +31,7 @@ from veltrix.pages.console.common.origins import with_origin
 from veltrix.pages.console.common.pages import Visitor
 from veltrix.pages.console.common.presentations import presentation_path
 from veltrix.pages.console.common.provider_limits import refused_price_text
-from veltrix.pages.console.common.sale_status import sale_of
+from veltrix.pages.console.common.sale_status import places_of, sale_of
 from veltrix.pages.console.common.ticket_types import ticket_types
 from veltrix.pages.kit.parts import Link
 from veltrix.ports.access import Scope
@@ -114,7 +114,7 @@ class _StepBuilder:
 
     async def all(self) -> AsyncIterator[Step]:
         sentences = self._sentences
-        tickets = f"{sentences.tickets()} · {self._seats()}"
+        tickets = f"{sentences.tickets()} · {await self._capacity()}"
         yield self._step("tickets", tickets, f"{self._event_path}/tickets", dialog=False)
         if draw := await self._draw():
             yield draw
@@ -154,18 +154,9 @@ class _StepBuilder:
         link = Link(self._words["actions"][action], href, dialog=dialog) if may_follow else None
         return Step(self._words["steps"][name], detail, state, link)
 
-    def _seats(self) -> str:
-        """Describe the total capacity.
-
-        Pools (quotas of seats) can overlap, so only some of them are added.
-        """
-        event = self._event
-        counted_keys = set(
-            counted_pools(
-                ticket_type.pools for ticket_type in event.ticket_types if ticket_type.addon_to is None
-            )
-        )
-        capacity = sum(pool.capacity for pool in event.pools if pool.key in counted_keys)
+    async def _capacity(self) -> str:
+        seats = await self._visitor.api.read(Seats, f"/v1/events/{self._event.id}/seats")
+        capacity = places_of(seats).capacity
         return str(self._visitor.text["new_event"]["seat_count"].format(count=capacity))
 
     async def _presentation(self) -> list[Step]:

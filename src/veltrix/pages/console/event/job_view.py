@@ -25,7 +25,7 @@ from veltrix.pages.kit.parts import Badge, Tone
 _ROWS_SHOWN: Final = 100
 _DANGEROUS_ACTIONS: Final = (
     Action.CANCEL, Action.RELEASE_UNPAID, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART,
-    Action.DECLINE, Action.RELEASE_OVERDUE,
+    Action.DECLINE, Action.RELEASE_OVERDUE, Action.KEEP_MONEY,
 )  # fmt: skip
 _SUCCESS_RESULTS: Final = ("done", "accepted", "meant")
 """The result codes that need no attention. "meant" says that a bulk action would apply to the row."""
@@ -176,6 +176,8 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
             yield discontinuation_words["written"]
     elif params["action"] in (Action.RETURN_MONEY, Action.RETURN_PART):
         amount_sentences.insert(0, (words["goes_back"], job.give_back_minor))
+    elif params["action"] == Action.KEEP_MONEY:
+        amount_sentences[:0] = [(words["kept"], job.kept_minor), (words["goes_back"], job.give_back_minor)]
     for text, amount_minor in amount_sentences:
         if amount_minor:
             yield text.format(amount=visitor.fmt.money(amount_minor, event.ticket_types[0].price.currency))

@@ -87,6 +87,8 @@ class JobPages(PageGroup):
             Action.ASK_TO_CONFIRM,
             *(() if event.payment else _MONEY_ACTIONS),
         )
+        if not event.payment or event.status != "cancelled":
+            hidden_actions += (Action.KEEP_MONEY,)
         # An action that resolves a to-do item, such as overdue transfers, needs that item's `pending` filter.
         hidden_actions += tuple(
             action for action, pending in TASK_ACTIONS.items() if selection.get("pending") != pending

@@ -23,6 +23,7 @@ import msgspec
 from veltrix.formats.formatting.number_parsing import ParseFailure
 from veltrix.formats.formatting.venues import ONLINE_POOL, takes_online_seat
 from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
+from veltrix.foundation.schemas.figures import FiguresOut
 from veltrix.pages.console.common.forms import slugify, unique_key
 from veltrix.pages.console.common.text_edits import edited_text
 from veltrix.pages.console.common.ticket_types import (
@@ -73,6 +74,7 @@ class Sales(NamedTuple):
 
     taken: Mapping[str, int]
     taken_or_waitlisted: Mapping[str, int]
+    figures: Mapping[str, FiguresOut]
 
 
 class TicketTypesParser:

@@ -101,4 +101,4 @@ def area_ticket_patch(event: EventOut, area: str, submitted: Fields, now_ms: int
         "open": "1",
     }
     fields |= {prefix + name: text for name, text in row_fields.items()}
-    return patch_of(fields, event, now_ms, Sales(taken={}, taken_or_waitlisted={})).body
+    return patch_of(fields, event, now_ms, Sales(taken={}, taken_or_waitlisted={}, figures={})).body

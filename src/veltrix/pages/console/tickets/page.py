@@ -174,6 +174,7 @@ async def _sales(visitor: Visitor, event: EventOut) -> Sales:
     return Sales(
         taken={total.ticket_type: total.taken for total in totals},
         taken_or_waitlisted={total.ticket_type: total.taken + total.waiting for total in totals},
+        figures={total.ticket_type: total.figures for total in totals},
     )
 
 

@@ -99,6 +99,11 @@ class RowView:
     is_off_sale: bool = False
     link: str = ""
     """For an access code, the event's URL with the code applied."""
+    reserved: int = 0
+
+    @property
+    def taken(self) -> int:
+        return self.sold + self.reserved
 
 
 class Editor(NamedTuple):
@@ -286,15 +291,17 @@ class TicketsView:
     def _ticket_row(self, letter: str, ticket_type: SteppedTicketType) -> RowView:
         """Build the row of a ticket type or extra.
 
-        Sales and limits count seats, so a group ticket divides them.
+        Limits count seats, so a group ticket divides them.
         """
         final_step = ticket_type.last
+        figures = [self._sales.figures[key] for key in ticket_type.keys if key in self._sales.figures]
         return RowView(
             name=f"{letter}-{ticket_type.key}",
             key=ticket_type.key,
             title=self.names[ticket_type.key],
             detail=" · ".join(self._details(ticket_type)),
-            sold=sum(self._sales.taken.get(key, 0) for key in ticket_type.keys) // ticket_type.item_count,
+            sold=sum(step.sold for step in figures),
+            reserved=sum(step.reserved for step in figures),
             most=ticket_limit(self._event, ticket_type, self._types) // ticket_type.item_count,
             price=self._price(final_step),
             badges=list(self._badges(ticket_type)),

@@ -1,5 +1,7 @@
 """Tests that pages, books and the API show each figure by its one definition."""
 
+import asyncio
+
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
@@ -57,6 +59,7 @@ async def test_sales_leave_out_reservations_and_money_to_refund():
         for tab in ("reports", "payments"):
             assert equation in main_text(await owner.open(f"/console/events/{event}/{tab}"))
         assert "3 of 40 €80" in main_text(await owner.open("/console"))
+        assert "sold · 1 reserved" in main_text(await owner.open(f"/console/events/{event}/tickets"))
 
 
 async def test_a_table_is_one_ticket_and_four_people():
@@ -117,6 +120,37 @@ async def test_a_cancelled_event_owes_its_prices_until_they_are_kept():
         assert figures(await owner.open("/console/finances"))["To refund"] == "€0"
         assert "money_kept" not in [task["kind"] for task in (await read(platform, "/v1/tasks"))["tasks"]]
         assert [await owed_in_books(platform, month) for month in ("2027-02", "2027-03")] == [80, 0]
+
+
+async def test_one_action_keeps_a_cancelled_events_prices_and_undecided_money():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**GALA)
+        registration = await order(platform, event, "Ada", "std", "std", paid_minor=8000)
+        await order(platform, event, "Bob", "std", "gift", paid_minor=6500)
+        await order(platform, event, "Cleo", "std", method="at_door")
+        cancel_ticket = f"/v1/registrations/{registration}/cancel"
+        assert (await platform.organizer.post(cancel_ticket, json={"seat": 1})).is_success
+        owner, actions = await sign_in(), f"/console/events/{event}/actions"
+        assert "Keep the money" not in await owner.open(actions)
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        assert "Keep the money" in await owner.open(actions)
+        preview = main_text(await owner.send({"action": "keep_money"}))
+        assert "In total, you keep €120." in preview and "Cleo" not in preview
+        await owner.send({"action": "begin"})
+        await asyncio.sleep(60)
+        shown = (await read(platform, f"/v1/events/{event}/summary"))["figures"]
+        assert (shown["sales_minor"], shown["to_refund_minor"]) == (14_500, 0)
+        kinds = {task["kind"] for task in (await read(platform, "/v1/tasks"))["tasks"]}
+        assert kinds.isdisjoint({"money_kept", "refunds"})
+
+
+async def test_keeping_says_what_the_refund_terms_promise():
+    async with running_console() as (platform, _, _):
+        event = await platform.open_event(**GALA, returning=True, refund_steps=[{"hours": 1, "percent": 75}])
+        await order(platform, event, "Ada", "std", paid_minor=4000)
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        response = await platform.organizer.post(f"/v1/events/{event}/actions", json={"action": "keep_money"})
+        assert (response.json()["kept_minor"], response.json()["give_back_minor"]) == (1000, 3000)
 
 
 async def test_keeping_a_cancelled_events_money_has_no_effect_under_rules_15():
