@@ -49,14 +49,16 @@ _DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE
 """The buyer's dialog for returns also takes back a donation, even if all tickets are used."""
 _LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
 _AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|[−-]?(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
-_IN_A_LIST = re.compile(r"\bgift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
+_IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
 _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 """What remains of a removed line in a mail, and the drawings of ticket codes."""
 _TICKET_NUMBER = re.compile(
     r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot)\.|/cancel)\d+"
     r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
-_AMOUNT_FIELD = re.compile(r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due")
+_AMOUNT_FIELD = re.compile(
+    r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due|To refund|Received"
+)
 _TICKET_NUMBER_FIELDS = ("number", "seat", "addon_to", "part_of", "group")
 """A donation has a ticket number, so the numbers of later tickets are ids that differ."""
 
@@ -247,7 +249,17 @@ MAY_DIFFER = (
         r".*/summary\b.*",
         r"body\.(registrations\.confirmed|hours\[\](\.registrations)?)",
     ),
-    ExpectedChange("Donations are extras.", field=r".*\bfigures(\.EUR)?\.(reserved_)?extras"),
+    ExpectedChange(
+        "Donations are extras.", field=r".*\b(figures(\.EUR)?|total|postponed)\.(reserved_)?extras"
+    ),
+    ExpectedChange(
+        "Donations are sales, which the charts and shares of Reports show.", r".* /console/reports\b.*"
+    ),
+    ExpectedChange(
+        "Donors are among the organization's people.",
+        r".* /(v1|console)/people(\?\S*)? .*",
+        r"body\.(total|People\[\])",
+    ),
     ExpectedChange("A provider's fee grows with the payment.", r".*[/-]payments\b.*", r".*\.fee_minor"),
     ExpectedChange("Donors' orders have facts.", field=r"body\.(resume_cursor|after|Recent deliveries\[\])"),
     ExpectedChange(

@@ -30,13 +30,15 @@ def keeping_of(event: Event, registration: Registration) -> Keeping:
     after, decisions = registration, 0
     for _ in range(_DECISIONS_MAX):
         decided = if_decided(event, after, keep=True)
-        if decided.items == after.items:
+        if _money(event, decided) == _money(event, after):
             break
         after, decisions = decided, decisions + 1
-    kept_minor = _sales_minor(event, after) - _sales_minor(event, registration)
-    refund_minor = statement_of(event, after).owed_minor - statement_of(event, registration).owed_minor
-    return Keeping(decisions, kept_minor, refund_minor)
+    sales_before_minor, owed_before_minor = _money(event, registration)
+    sales_minor, owed_minor = _money(event, after)
+    return Keeping(decisions, sales_minor - sales_before_minor, owed_minor - owed_before_minor)
 
 
-def _sales_minor(event: Event, registration: Registration) -> int:
-    return total_of(figures_by_item(event, registration).values()).sales_minor
+def _money(event: Event, registration: Registration) -> tuple[int, int]:
+    """Return the order's sales, and the refund that it is owed."""
+    figures = total_of(figures_by_item(event, registration).values())
+    return figures.sales_minor, statement_of(event, registration).owed_minor

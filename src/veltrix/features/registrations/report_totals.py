@@ -269,7 +269,8 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
 def _was_replaced(registration: Registration, ticket: Ticket) -> bool:
     """Whether an order ended without anybody giving this ticket back.
 
-    The order has moved to another date, or its buyer has left the payment page, perhaps to order again.
+    The order has moved to another date, or its buyer has left the payment page, perhaps to order again. An
+    order does not record who ended it, so every unpaid online order that the checkout could replace counts.
     """
     account, payment = registration.account, registration.payment
     if not ticket.active:

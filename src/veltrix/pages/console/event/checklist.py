@@ -77,12 +77,16 @@ class Checklist:
         return [step for step in self.steps if step.state != "done"]
 
 
-async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
+async def checklist_of(visitor: Visitor, event: EventOut, *, for_series: bool = False) -> Checklist:
+    """Return the event's checklist. With `for_series`, its links edit all occurrences of the series."""
+    capacity = places_of(await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")).capacity
+    if for_series and event.series:
+        event = msgspec.structs.replace(event, id=event.series)
     # Find out when the sale would start if the draft were opened now.
     sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
     builder = _StepBuilder(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
-    steps = [step async for step in builder.all()]
+    steps = [step async for step in builder.all(capacity)]
     description = markdown_to_html(text_of(event.description, visitor) if event.description else "")
     return Checklist(event, steps, opens, builder.is_test, visitor.new_key(), description)
 
@@ -112,9 +116,10 @@ class _StepBuilder:
         self._event_path = f"/console/events/{event.id}"
         self.is_test = False
 
-    async def all(self) -> AsyncIterator[Step]:
+    async def all(self, capacity: int) -> AsyncIterator[Step]:
         sentences = self._sentences
-        tickets = f"{sentences.tickets()} · {await self._capacity()}"
+        seats = self._visitor.text["new_event"]["seat_count"].format(count=capacity)
+        tickets = f"{sentences.tickets()} · {seats}"
         yield self._step("tickets", tickets, f"{self._event_path}/tickets", dialog=False)
         if draw := await self._draw():
             yield draw
@@ -153,11 +158,6 @@ class _StepBuilder:
         may_follow = href and self._visitor.api.may(Scope.WRITE)
         link = Link(self._words["actions"][action], href, dialog=dialog) if may_follow else None
         return Step(self._words["steps"][name], detail, state, link)
-
-    async def _capacity(self) -> str:
-        seats = await self._visitor.api.read(Seats, f"/v1/events/{self._event.id}/seats")
-        capacity = places_of(seats).capacity
-        return str(self._visitor.text["new_event"]["seat_count"].format(count=capacity))
 
     async def _presentation(self) -> list[Step]:
         """Return a step for the link to join, the cards and the instructions, each only if it is set.

@@ -27,7 +27,7 @@ _GRID_LINES_MAX: Final = 5
 
 
 class Curve(NamedTuple):
-    """An event's tickets sold per hour (counted from the Unix epoch), and its start time."""
+    """An event's places taken per hour (counted from the Unix epoch), and its start time."""
 
     hours: dict[int, int]
     starts_ms: EventTime
@@ -43,7 +43,7 @@ class Chart(NamedTuple):
     beside: str
     """The path of the earlier event's line; empty without a comparison."""
     then: int
-    """How many tickets the earlier event had sold when its start was as far away as this event's is now."""
+    """The earlier event's places taken when its start was as far away as this event's is now."""
     counts: list[int]
     """The labels of the vertical axis, from the top down to 0."""
     times: list[str]

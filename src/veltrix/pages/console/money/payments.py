@@ -51,6 +51,7 @@ from veltrix.pages.kit.parts import Badge, Link
 from veltrix.ports.access import Scope
 
 _PAGE_SIZE: Final = 50
+_FIGURES_PER_ROW: Final = 4
 
 
 class Figure(NamedTuple):
@@ -199,7 +200,9 @@ async def _figures(
     figures.append(Figure(labels["to_refund"], money(totals.to_refund_minor), undecided_note, refund_link))
     if sums.withdrawn_minor:  # taken back by banks in chargebacks
         figures.append(Figure(visitor.text["books"]["withdrawn"], money(sums.withdrawn_minor)))
-    return [*figures, Figure(words["returned"], money(sums.returned_minor))]
+    if sums.returned_minor or len(figures) < _FIGURES_PER_ROW:
+        figures.append(Figure(words["returned"], money(sums.returned_minor)))
+    return figures
 
 
 def _rows(visitor: Visitor, event: EventOut, payments: list[PaymentRow]) -> Iterator[ListedPayment]:

@@ -83,17 +83,14 @@ class OpeningPages(PageGroup):
 async def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
     event = await read_event(visitor)
     drafts = None
-    checklist_event = event
     if event.series and fields.get("all"):
         path = f"/v1/series/{event.series}/changes"
         drafts = await visitor.api.read(LaterDates, path, event=event.id, what="open")
-        # With the series id, the checklist's links edit all occurrences.
-        checklist_event = msgspec.structs.replace(event, id=event.series)
     return visitor.page(
         "opening.html",
         problem,
         event=event,
-        checklist=await checklist_of(visitor, checklist_event),
+        checklist=await checklist_of(visitor, event, for_series=drafts is not None),
         found=drafts,
         fields=fields,
         mistakes=visitor.faults(problem).values(),

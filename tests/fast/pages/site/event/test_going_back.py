@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 
 import pytest
 
+from tests.support.payments.shop import create_held_order, online_shop
 from tests.support.platform import order_body, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import (
@@ -100,6 +101,18 @@ async def test_a_replaced_order_is_no_cancellation():
         await submit_order(platform, event, form | {"name": "Ada King"})
         row, *_ = (await platform.organizer.get(f"/v1/events/{event}/report")).json()["tickets"]
         assert (row["places"], row["returned"], row["cancelled"]) == (2, 0, 0)
+
+
+async def test_an_unpaid_online_order_that_was_used_is_a_cancellation():
+    async with online_shop() as (platform, _, event):
+        registration, _ = await create_held_order(platform, event)
+        path = f"/v1/registrations/{registration}"
+        (seat,) = (await platform.organizer.post(f"{path}/confirm")).json()["registration"]["seats"]
+        scan = {"ticket": seat["ticket"], "scan_id": "one"}
+        assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).is_success
+        assert (await platform.organizer.post(f"{path}/cancel")).is_success
+        row, *_ = (await platform.organizer.get(f"/v1/events/{event}/report")).json()["tickets"]
+        assert (row["returned"], row["cancelled"]) == (1, 1)
 
 
 async def test_resubmitting_the_original_form_creates_a_new_order():
