@@ -41,15 +41,6 @@ chown -R veltrix: /var/lib/veltrix && chmod -R go= /var/lib/veltrix
 echo s3cret | /opt/veltrix/bin/veltrix setup tickets.example.org you@example.org {LOCAL_MAIL} \\
   --replica /mnt/backup/tickets --yes
 """
-VAT_REPAIRED = "the update repairs the VAT of the seminar, and of its order"
-SEMINAR_PATHS = (
-    r".*/(evt_01a2cf95896b00000d758f06aa5f31de|reg_01a2cf958a320000c51465a78722ec17|r1agrm7fmkgiaabrium).*"
-)
-EXPECTED_UPDATE_CHANGES = [
-    ExpectedChange(VAT_REPAIRED, SEMINAR_PATHS, r".*\b(version|changed_at)"),
-    ExpectedChange(VAT_REPAIRED, r"/v1/events\?.*", r"items\[\]\.version", before=4, today=5),
-    ExpectedChange("an online event's ticket says so", r".*/tickets\.pdf", before=None, today="Online"),
-]
 SALES_PAUSED = "a restore pauses online sales if the payment provider does not respond"
 EVENTS = r"/v1/events(/\w+(/(reschedule|postpone)-impact)?|\?.*)"
 EXPECTED_RESTORE_CHANGES = [
@@ -111,7 +102,7 @@ async def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     assert (
         sum(response.get("pages", []) != [] for response in before.values() if isinstance(response, dict)) > 0
     )
-    assert unexplained_differences(before, after, EXPECTED_UPDATE_CHANGES) == ""
+    assert unexplained_differences(before, after) == ""
     assert [
         str(change)
         for change in differences(before, rolled_back)

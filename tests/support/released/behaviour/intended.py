@@ -15,6 +15,17 @@ INTENDED = [
         r".*\.description",
         today=lambda text: isinstance(text, str),
     ),
+    *(
+        ExpectedChange(
+            "The journal's totals omitted what a cancelled event owes.",
+            r"cancelled event: GET /v1/journal/totals #1",
+            *change,
+        )
+        for change in (
+            (r"body\.items\[\]\.refund_minor", 0, 4000),
+            (r"body\.items\[\]\.events\[\]", None, lambda event: event["refund_minor"] == 4000),
+        )
+    ),
 ]
 """The accepted differences.
 
