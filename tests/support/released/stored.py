@@ -330,6 +330,15 @@ CORRECTED = [
         r"/v1/events/evt_01a2cf9(4a2b2|96197)\w+/invitation(s|-export)\b.*",  # 1.1.0
         r"(items)?\[\]|counts\.(yes|none|to_remind)",
     ),
+    *(
+        ExpectedChange(
+            "A replaced or rebooked order counted as a cancellation.", r"/v1/events/\w+/report", *change
+        )
+        for change in (
+            (r"(tickets|products|days)\[\]\.returned", lambda count: count in (1, 2), 0),
+            (r"days\[\]", lambda day: day is not None and day["returned"] and not day["places"], None),
+        )
+    ),
     ExpectedChange(
         "A missing required file is a task.",
         "/v1/tasks",
