@@ -32,6 +32,7 @@ _MERGED_BY_MAX: Final = frozenset(
         catalogue.ORGANIZERS_WITH_REFUSED_WEBHOOKS,
         catalogue.REFUNDS_UNRESOLVED,
         catalogue.JOURNAL_LAG,
+        catalogue.REACTION_LAG,
     )
 )
 

@@ -344,3 +344,12 @@ def test_store_gauges_are_not_summed_across_processes_but_counters_are():
             "journal_lag_s": 70,
             "journal_unbalanced": 2,
         }
+
+
+def test_a_reactions_lag_is_the_longest_of_all_processes():
+    processes = {"first": Metrics(), "second": Metrics()}
+    processes["first"].reaction_lag("refunds", 50)
+    processes["second"].reaction_lag("refunds", 80)
+    values = {name: values_of(metrics.read()) for name, metrics in processes.items()}
+    body, _ = MergedPage(Metrics(), tuple).render("", values)
+    assert b'veltrix_reaction_lag_seconds{reaction="refunds"} 80' in body

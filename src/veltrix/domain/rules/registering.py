@@ -118,11 +118,8 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
 
     `replaced` are the applications that this order cancels. They do not count towards the person's limits.
     """
-    # A ticket that a multi-visit pass pays for (`visit`), or that is rebooked from another date (`order`),
-    # may use any price step, such as early bird or regular, that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
-        type_keys = steps_with_room(context.event.spec, body.ticket_types, context.event_state.free_seats())
-        body = body if type_keys == body.ticket_types else replace(body, ticket_types=type_keys, prices=UNSET)
+        body = _with_free_price_steps(context, body)
     # Time slots are chosen now, but a failure is reported in its turn among the checks below.
     slot_refusal = None
     if context.event_state.has_slots or body.slots is not UNSET:
@@ -174,6 +171,12 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     if registration.hold_deadline_ms is None:
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, registration))
     return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
+
+
+def _with_free_price_steps(context: Context, body: Register) -> Register:
+    """Move a pass's visit or a rebooked ticket to any price step, such as early bird, that has free seats."""
+    type_keys = steps_with_room(context.event.spec, body.ticket_types, context.event_state.free_seats())
+    return body if type_keys == body.ticket_types else replace(body, ticket_types=type_keys, prices=UNSET)
 
 
 def _appointment_refusal(context: Context, body: Register, registration: Registration) -> StepResult | None:

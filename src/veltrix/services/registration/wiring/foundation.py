@@ -245,11 +245,7 @@ class Foundation:
             self.sign_ins = SignIns(
                 externals.console.members, signer, ports.clock, ports.entropy, stores.series
             )
-        members = None if self.sign_ins is None else ConsoleMembers(self.sign_ins)
-        # Actors are whoever can make a change: API keys, console members and door devices.
-        self.actors = ActorDirectory(
-            ports.access, members, DoorDevices(ports.documents, ports.entropy, signer)
-        )
+        self.actors = self._build_actors()
         self.creators = Creators(ports, signer)
         self.audit_log = AuditLog(ports, signer, self.actors)
         self.idempotency_keys = IdempotencyKeys(
@@ -288,6 +284,12 @@ class Foundation:
             self.ports.queries, self.ports.clock, self.notification, stores.changes, stores.restores
         )
         self.registration_rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
+
+    def _build_actors(self) -> ActorDirectory:
+        """Build the directory of whoever can make a change: API keys, team members and door devices."""
+        members = None if self.sign_ins is None else ConsoleMembers(self.sign_ins)
+        devices = DoorDevices(self.ports.documents, self.ports.entropy, self.signer)
+        return ActorDirectory(self.ports.access, members, devices)
 
     def _build_people(self, index: PeopleSearch | None) -> People:
         queries, vault = self.ports.queries, self.ports.vault
