@@ -32,6 +32,7 @@ from veltrix.domain.events.event import (
     EventSpec,
     Form,
     Holds,
+    MembershipTerms,
     OnlinePayment,
     PassTerms,
     PaymentTerms,
@@ -237,6 +238,16 @@ INVALID_CASES += [
     ({"draw": DRAW, "series": SeriesMembership("srs_1")}, "draw", "draw_in_series"),
     ({"draw": DRAW, **EARLY_BIRD_SETTINGS}, "draw", "draw_price_steps"),
     (ticket_type_changes(addon_to=()), "categories", "are all add-ons"),
+    (
+        {"ticket_types": (STD, replace(DINNER, membership=MembershipTerms("club")))},
+        "categories.dinner.membership",
+        "membership_of_addon",
+    ),
+    (
+        ticket_type_changes(membership=MembershipTerms("club", per_member=0)),
+        "categories.std.membership.per_member",
+        "0",
+    ),
     ({"approval_days": 0}, "approval_days", "0"),
     ({"needs_approval": True, "series": SeriesMembership("srs_1")}, "needs_approval", "series"),
     (

@@ -46,7 +46,7 @@ TAG_DESCRIPTIONS: Final = {
 """The description of each tag, in display order."""
 
 _PATH_PARTS: Final = {
-    "Memberships": "/membership-lists",
+    "Memberships": "/membership-lists /membership-codes /membership-proofs",
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",
     "Time slots": "/slots",
     "Ticket types, codes and questions": "/categories /access-codes /questions",

@@ -61,7 +61,7 @@ def strategy_for(hint: Any) -> st.SearchStrategy[Any]:
         return st.tuples(*map(strategy_for, arguments))
     if origin is tuple:
         return st.lists(strategy_for(arguments[0]), max_size=2).map(tuple)
-    if origin is Mapping:
+    if origin in (Mapping, dict):
         return st.dictionaries(texts, strategy_for(arguments[1]), max_size=2)
     if isinstance(hint, type) and issubclass(hint, Enum):
         return st.sampled_from(hint)

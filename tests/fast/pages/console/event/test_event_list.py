@@ -47,7 +47,7 @@ async def test_cancelled_event_is_listed_under_past():
         assert "Concert" in text and "Ball" not in text
 
 
-async def test_event_list_shows_seats_sold_and_money_received():
+async def test_event_list_shows_places_taken_and_sales_whether_paid_or_not():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             pools=[{"key": "main", "capacity": 3}],
@@ -58,7 +58,7 @@ async def test_event_list_shows_seats_sold_and_money_received():
         )
         response = await platform.register(event, order_body("Ada"))
         text = await (ada := await sign_in()).open("/console")
-        assert "<b>1</b> of 3" in text and "€0" in text
+        assert "<b>1</b> of 3" in text and "€10.50" in text
         await ada.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         await ada.send({"action": "paid", "amount": "10,50"})
         assert "€10.50" in await ada.open("/console")

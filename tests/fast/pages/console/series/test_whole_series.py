@@ -106,7 +106,7 @@ async def test_money_tab_marks_a_cancelled_date_instead_of_counting_its_tickets(
             assert (await platform.register(event, order_body("Bo") | {"payment": "at_door"})).is_success
         await platform.organizer.post(f"/v1/events/{events[1]}/cancel")
         page = await ada.open(f"/console/series/{series}/money")
-        assert re.findall(r"1\sticket|Cancelled", page) == ["1 ticket", "Cancelled"]
+        assert re.findall(r"\d of \d places taken|Cancelled", page) == ["1 of 3 places taken", "Cancelled"]
 
 
 async def test_a_dialog_changes_only_its_own_options():
