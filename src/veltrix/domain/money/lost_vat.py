@@ -48,7 +48,8 @@ class VatReconstruction:
         """The event with its reconstructed VAT history."""
         self.is_restored = False
         """Whether the facts show that the history has already been restored."""
-        self._recorded_history = created.vat
+        self._history_in_previous_fact = created.vat
+        """The history as the ledger recorded it, which may be incomplete."""
         self._sales: dict[str, _Sale] = {}
         self._transferred: dict[TicketKey, Rates] = {}
         """The rates of the tickets that the last fact has transferred."""
@@ -87,38 +88,56 @@ class VatReconstruction:
         right_minor = _reported_tax(self.event, (sale.right for sale in sales))
         return right_minor - _reported_tax(stored_event, (sale.stored for sale in sales))
 
-    def paid_difference_minor(self, registration_id: str, order: str) -> int:
+    def paid_difference_minor(self, registration_id: str, order_id: str) -> int:
         """Return by how much the repair changes the VAT in what an order has paid for a registration."""
         sale = self._sales[registration_id]
-        return 0 if sale.is_test_mode else _paid_tax(sale.right, order) - _paid_tax(sale.stored, order)
+        if sale.is_test_mode:
+            return 0
+        return _paid_tax(sale.right, order_id) - _paid_tax(sale.stored, order_id)
 
     def _read_event(self, after: Event, now_ms: int) -> None:
         """Extend the reconstructed history by a change of the event, and apply corrections to all sales."""
-        before, history = self.event, self.event.vat
-        # An edit of a draft enters the history only if the organizer asked to keep the VAT of sold tickets.
-        # Without that request, the fact shows the same history as the previous fact.
-        is_plain_draft_edit = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
-        records_history = after.vat != VatHistory()
-        if self.is_restored:
-            history = after.vat
-        elif records_history and not is_plain_draft_edit:
-            keeps_sold = (
-                after.vat.last_change_kept or (after.id, now_ms) in self._survey.unintended_corrections
-            )
-            history = history_after(before, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
-        self.event = replace(after, vat=history)
-        self._recorded_history = after.vat
+        before = self.event
+        self.event = replace(after, vat=self._reconstructed_history(after, now_ms))
+        self._history_in_previous_fact = after.vat
         if after.spec.ticket_types != before.spec.ticket_types:
             for sale in self._sales.values():
                 sale.right = with_corrected_rates(self.event, sale.right)
 
-    def _read_sale(self, kind: FactKind, order: Registration, account: Account) -> None:
+    def _reconstructed_history(self, after: Event, now_ms: int) -> VatHistory:
+        """Return the history that the event should have after this change."""
+        if self.is_restored:
+            return after.vat
+        if not self._enters_history(after):
+            return self.event.vat
+        keeps_sold = self._is_only_for_later_sales(after, now_ms)
+        return history_after(self.event, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
+
+    def _enters_history(self, after: Event) -> bool:
+        """Whether the change belongs in the history, judging by the history that its fact shows."""
+        fact_has_history = after.vat != VatHistory()
+        # An edit of a draft enters the history only if the organizer asked to keep the VAT of sold tickets.
+        # Without that request, the fact shows the same history as the previous fact.
+        is_plain_draft_edit = (
+            self.event.status is EventStatus.DRAFT and after.vat == self._history_in_previous_fact
+        )
+        return fact_has_history and not is_plain_draft_edit
+
+    def _is_only_for_later_sales(self, after: Event, now_ms: int) -> bool:
+        """Whether the organizer chose that sold tickets keep their VAT.
+
+        When a series copied such a change to this event, the choice could get lost, so that the fact shows
+        a correction. The survey has found these unintended corrections.
+        """
+        return after.vat.last_change_kept or (after.id, now_ms) in self._survey.unintended_corrections
+
+    def _read_sale(self, kind: FactKind, registration: Registration, account: Account) -> None:
         """Record an account's new version, and the rates that its tickets should have.
 
         A ticket keeps its earlier rates, even if it comes from another registration by a transfer or
         a rebooking.
         """
-        before = self._sales.get(order.id)
+        before = self._sales.get(registration.id)
         earlier = before.right if before else Account(account.order)
         rates = {
             charge.ticket_number: charge.rates
@@ -130,14 +149,14 @@ class VatReconstruction:
         elif account.origin != earlier.origin:
             rates = _rates_on_arrival(account, self._survey.departures.get(account.origin, {}))
         right = with_corrected_rates(self.event, with_rates(account, rates))
-        self._sales[order.id] = _Sale(order.version, order.is_test_mode, account, right)
-        transferred_numbers = {ticket.number for ticket in order.items if ticket.passed_on}
+        self._sales[registration.id] = _Sale(registration.version, registration.is_test_mode, account, right)
+        transferred_numbers = {ticket.number for ticket in registration.items if ticket.passed_on}
         self._transferred = rates_by_key(
             charge for charge in earlier.charges if charge.ticket_number in transferred_numbers
         )
         if account.rebooked and account.rebooked != earlier.rebooked:
             stored_rates = rates_by_key(account.rebooked.charges)
-            self._survey.departures[order.id] = stored_rates | rates_by_key(earlier.charges)
+            self._survey.departures[registration.id] = stored_rates | rates_by_key(earlier.charges)
 
 
 def _is_still_charged(charge: TicketCharge, account: Account) -> bool:
@@ -185,13 +204,13 @@ def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
     return _tax(amounts)
 
 
-def _paid_tax(account: Account, order: str) -> int:
+def _paid_tax(account: Account, order_id: str) -> int:
     """Return the VAT in the money that an order has paid for tickets."""
     rates = dict(_rates_by_ticket(account))
     return _tax(
         (funds.amount_minor, rates[funds.ticket_number])
         for funds in account.without_test_payments().funds
-        if funds.order == order and funds.ticket_number in rates
+        if funds.order == order_id and funds.ticket_number in rates
     )
 
 

@@ -21,6 +21,7 @@ from veltrix.domain.facts import (
     ENTRY_WITHDRAWN,
     INVITATION_DECLINED,
     SUSPICIOUS,
+    Fact,
     FactKind,
 )
 from veltrix.domain.money.allocation import settle
@@ -92,14 +93,27 @@ def cancel(context: Context, body: Cancel) -> StepResult:
         kind, after, ticket_number=None if ends_order else verdict.items[0].number, reason=reason
     )
     result = accepted(fact, *confirm_if_paid(context, after, reason))
-    # The fact names one ticket. If the order survives, each further cancelled ticket is announced too.
     may_cancel_several = body.ticket_number is None or body.together
     if may_cancel_several and not ends_order and context.has(Fix.UNIFORM_RETURNS):
-        other_numbers = [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
-        if other_numbers and context.has(Fix.ONE_NOTICE):
-            fact.together = (verdict.items[0].number, *other_numbers)
-        result.then = partial(announce_further_items, context, fact, other_numbers)
+        further_numbers = _further_numbers(verdict, fact)
+        _share_one_mail(context, fact, verdict.items[0].number, further_numbers)
+        # The next step of this decision, once `fact` is applied, repeats it for each further item.
+        result.then = partial(announce_further_items, context, fact, further_numbers)
     return result
+
+
+def _further_numbers(verdict: ReturnVerdict, fact: Fact) -> list[int]:
+    """Return the cancelled items that need a fact of their own, because `fact` names only one.
+
+    A ticket's fact also stands for its add-ons and for the other members of its group.
+    """
+    return [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
+
+
+def _share_one_mail(context: Context, fact: Fact, first_number: int, further_numbers: list[int]) -> None:
+    """List all cancelled items in the fact, so that they cause one mail instead of one each."""
+    if further_numbers and context.has(Fix.ONE_NOTICE):
+        fact.together = (first_number, *further_numbers)
 
 
 def _reason(
@@ -112,17 +126,24 @@ def _reason(
         return APPLICATION_WITHDRAWN
     if body.suspicious:
         return SUSPICIOUS
-    # Check whether the items' days or slots were called off. Newer rules leave out donations, which have
-    # neither, unless only donations are cancelled.
-    place_numbers: set[int] = set()
-    if context.has(Fix.ONE_NOTICE):
-        place_numbers = {item.number for item in verdict.items if not item.donation}
-    called_off = called_off_reason(context.event.spec, registration, place_numbers or verdict.numbers)
+    called_off = called_off_reason(context.event.spec, registration, _numbers_for_reason(context, verdict))
     if called_off:
         return called_off
     if body.moved:
         return DATE_CHANGED
     return INVITATION_DECLINED if body.declines else None
+
+
+def _numbers_for_reason(context: Context, verdict: ReturnVerdict) -> set[int]:
+    """Return the items whose days or slots must all be called off for that to be the reason.
+
+    A donation has neither a day nor a slot, so it counts only if nothing else is cancelled.
+    """
+    ignores_donations = context.has(Fix.ONE_NOTICE)  # a second change that was released under this fix
+    if not ignores_donations:
+        return verdict.numbers
+    without_donations = {item.number for item in verdict.items if not item.donation}
+    return without_donations or verdict.numbers
 
 
 def _mark_suspicious(after: Registration) -> None:

@@ -69,38 +69,50 @@ class _CachedNote(NamedTuple):
 class _CachedEvent:
     """An event's texts from the rows up to `read_seq`, and its notes up to `notes_read_ms`."""
 
-    stored: RowsVersion
+    rows_version: RowsVersion
+    """How far the rows in the database had got at the last check."""
     read_seq: int = 0
     notes_read_ms: int = 0
     texts: dict[str, SearchText] = field(default_factory=dict)
     notes: dict[str, _CachedNote] = field(default_factory=dict)
-    labels: AnswerLabels = field(default_factory=dict)
-    labels_version: int = 0
-    """The event's version that the labels are from; 0 until they are read."""
+    captions: AnswerLabels = field(default_factory=dict)
+    """The texts that the form shows for its answers, by which a search finds them."""
+    captions_version: int = 0
+    """The event's version that the captions are from; 0 until they are read."""
 
     @property
     def is_complete(self) -> bool:
-        return self.read_seq >= self.stored.last_seq
+        return self.read_seq >= self.rows_version.last_seq
 
     @property
-    def rows(self) -> int:
+    def size(self) -> int:
+        """The share of the cache's limit. The entry itself counts, so that empty events are evicted too."""
         return 1 + len(self.texts) + len(self.notes)
 
-    def set_labels(self, event: Event) -> None:
-        if event.version > self.labels_version:
-            self.labels, self.labels_version = answer_labels(event.spec.form), event.version
+    def set_captions(self, event: Event) -> None:
+        if event.version > self.captions_version:
+            self.captions, self.captions_version = answer_labels(event.spec.form), event.version
 
     def needs_marks(self, row: TextRow) -> bool:
         """Whether the row's text needs markers for answers or invoices (see `search_patterns.py`)."""
-        return bool(self.labels or row.labels & Label.INVOICED.value)
+        return bool(self.captions) or _is_invoiced(row)
 
     def add_note(self, change: NoteChange) -> None:
-        known, note = self.notes.get(change.registration), change.note
-        if known is None or known.version < change.number:
+        """Cache the note, unless the same or a later version is cached: recent changes are read again."""
+        note, version = change.note, change.number
+        cached = self.notes.get(change.registration)
+        if cached is None or cached.version < version:
             tags = {fold_name(tag): tag for tag in note.tags}
-            self.notes[change.registration] = _CachedNote(
-                change.number, spellings((note.text, *note.tags)), tags
-            )
+            self.notes[change.registration] = _CachedNote(version, spellings((note.text, *note.tags)), tags)
+
+
+def _is_invoiced(row: TextRow) -> bool:
+    return bool(row.labels & Label.INVOICED.value)
+
+
+def _is_removed(row: TextRow) -> bool:
+    """Whether the row belongs to a removed order. Any other row has at least one `Label` flag."""
+    return not row.labels
 
 
 class TextSearch:
@@ -130,8 +142,8 @@ class TextSearch:
                 cached[event] = await self._without_rows(organizer, event)
             entry = cached[event]
             next_events = events[position : position + limits.EVENTS_READ_AT_ONCE]
-            if not (entry.labels_version and entry.is_complete):
-                await self._read_labels(organizer, cached, next_events)
+            if not (entry.captions_version and entry.is_complete):
+                await self._read_captions(organizer, cached, next_events)
             while not entry.is_complete:
                 await self._read_page(cached, next_events)
                 if now_s() > deadline_s:
@@ -159,19 +171,19 @@ class TextSearch:
         self._events.pop(event, None)
 
     def follow(self, event: Event) -> None:
-        """Update the answer labels. Call this when a change of the event is published."""
+        """Update the captions of answers. Call this when a change of the event is published."""
         if entry := self._events.get(event.id):
-            entry.set_labels(event)
+            entry.set_captions(event)
 
     def clear(self) -> None:
         self._events.clear()
 
     def _evict(self, keep: Sequence[str]) -> None:
         """Discard the least recently used events beyond the limit."""
-        excess_rows = sum(entry.rows for entry in self._events.values()) - limits.SEARCH_CACHED_ROWS_MAX
+        excess = sum(entry.size for entry in self._events.values()) - limits.SEARCH_CACHED_ROWS_MAX
         for event in list(self._events):
-            if excess_rows > 0 and event not in keep:
-                excess_rows -= self._events.pop(event).rows
+            if excess > 0 and event not in keep:
+                excess -= self._events.pop(event).size
 
     async def _with_notes(self, organizer: str, events: Sequence[str]) -> dict[str, _CachedEvent]:
         """Return the events' entries, with their current notes and the current version of their rows."""
@@ -182,9 +194,13 @@ class TextSearch:
             entry = self._events.pop(event, None)
             # Start afresh after an erasure, even an unpublished one, and after a restore, which lowers the
             # version.
-            if entry is None or version.erasure_seq != entry.stored.erasure_seq or version < entry.stored:
+            if (
+                entry is None
+                or version.erasure_seq != entry.rows_version.erasure_seq
+                or version < entry.rows_version
+            ):
                 entry = _CachedEvent(version)
-            entry.stored = version
+            entry.rows_version = version
             cached[event] = self._events[event] = entry
         read_ms = self._ports.clock.now_ms() - _SEARCH_NOTES_REREAD_MS
         since_ms = min((entry.notes_read_ms for entry in cached.values()), default=0)
@@ -209,13 +225,13 @@ class TextSearch:
                 entry.texts |= await self._compute_texts(page)
         return entry
 
-    async def _read_labels(
+    async def _read_captions(
         self, organizer: str, cached: Mapping[str, _CachedEvent], events: Sequence[str]
     ) -> None:
-        if unread := [event for event in events if not cached[event].labels_version]:
+        if unread := [event for event in events if not cached[event].captions_version]:
             query = EventQuery(organizer, order=EventOrder.ID, ids=unread)
             for view in await self._ports.queries.events(query, "", len(unread)):
-                cached[view.event.id].set_labels(view.event)
+                cached[view.event.id].set_captions(view.event)
 
     async def _read_page(self, cached: Mapping[str, _CachedEvent], events: Sequence[str]) -> None:
         """Cache the next page of rows of the first event, and of the events that have the same `read_seq`."""
@@ -232,8 +248,8 @@ class TextSearch:
             if row.text and (row.text.has_marks or not cached[row.event].needs_marks(row))
         ]
         texts = await decrypt_texts(self._ports.vault, usable)
-        # Compute the missing and unusable texts. A row without labels belongs to a removed order.
-        unwritten = [row for row in rows if row.labels and row.registration not in texts]
+        # Compute the missing and unusable texts.
+        unwritten = [row for row in rows if row.registration not in texts and not _is_removed(row)]
         for event, of_event in groupby(unwritten, attrgetter("event")):
             orders = await read_orders(
                 self._ports.queries, partition_of(event), [row.seq for row in of_event]
@@ -243,10 +259,10 @@ class TextSearch:
             entry = cached[row.event]
             if row.seq > entry.read_seq:  # another search may have been faster
                 entry.read_seq = row.seq
-                if row.labels:
-                    entry.texts[row.registration] = texts[row.registration]
-                else:
+                if _is_removed(row):
                     entry.texts.pop(row.registration, None)
+                else:
+                    entry.texts[row.registration] = texts[row.registration]
         await asyncio.sleep(0)
 
     async def _compute_texts(self, orders: Sequence[Registration]) -> dict[str, SearchText]:
@@ -286,7 +302,7 @@ class _Matcher:
         for word, phonetic in self._words:
             # The newline anchors the word at the start of a code. NUL matches no code.
             code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
-            find = word_finder(self._text, word, phonetic, entry.labels)
+            find = word_finder(self._text, word, phonetic, entry.captions)
             texts = [
                 text
                 for text in texts

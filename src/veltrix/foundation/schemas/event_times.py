@@ -17,7 +17,15 @@ from veltrix.foundation.schemas.days import DayOut, PlannedPeriodOut
 
 
 class EventTimes(PlannedPeriodOut):
-    """The time methods of `EventOut`."""
+    """The time methods of `EventOut`.
+
+    The start has four forms, and the end is named likewise. Only `start` takes a postponement into account.
+
+    - `starts_at`: the API's local time, `2027-05-01T10:00`.
+    - `start_time`: the API's time with an offset, `2027-05-01T10:00:00+02:00`.
+    - `planned_start_ms()`: the instant, for sorting and comparing.
+    - `start`: the instant or an `UnknownTime`, for display.
+    """
 
     __slots__ = ()
 
@@ -33,12 +41,19 @@ class EventTimes(PlannedPeriodOut):
         """Convert an ISO time of the event, a day or a slot. It is unknown if a postponement voided it."""
         moment = datetime.fromisoformat(time)
         at_ms = round(moment.timestamp() * 1000) if moment.tzinfo else instant_ms(time, self.time_zone)
-        held_days = (day for day in self.days if day.key in (self.held_days or ()))
-        # The first 16 characters of an ISO time are the local time to the minute, without an offset.
-        is_known = not self.undated or any(
-            day.starts_at[:16] <= time[:16] <= day.ends_at for day in held_days
+        if self.undated and not self._is_on_held_day(time):
+            return UnknownTime(at_ms)
+        return at_ms
+
+    def _is_on_held_day(self, time: str) -> bool:
+        minute = _local_minute(time)
+        return any(
+            self._is_held(day) and _local_minute(day.starts_at) <= minute <= _local_minute(day.ends_at)
+            for day in self.days
         )
-        return at_ms if is_known else UnknownTime(at_ms)
+
+    def _is_held(self, day: DayOut) -> bool:
+        return day.key in (self.held_days or ())
 
     def planned_start_ms(self) -> int:
         return instant_ms(self.starts_at, self.time_zone)
@@ -54,7 +69,7 @@ class EventTimes(PlannedPeriodOut):
     @property
     def resumes_at(self) -> str:
         """The local start of the first day that has neither taken place nor been cancelled."""
-        days = (day for day in self.days if not day.cancelled and day.key not in (self.held_days or ()))
+        days = (day for day in self.days if not day.cancelled and not self._is_held(day))
         return next((day.starts_at for day in days), self.starts_at)
 
     def begun_days(self) -> list[tuple[DayOut, bool]]:
@@ -62,13 +77,13 @@ class EventTimes(PlannedPeriodOut):
         if not self.postponed_at:
             return []
         postponed_ms = round(datetime.fromisoformat(self.postponed_at).timestamp() * 1000)
-        postponed_at = local_time(postponed_ms, self.time_zone)
+        postponed_local = local_time(postponed_ms, self.time_zone)
         # If the event was postponed only after its end, a day being over does not mean that it took place.
-        is_midway = postponed_at < self.ends_at
+        is_midway = postponed_local < self.ends_at
         return [
-            (day, day.key in (self.held_days or ()) or (is_midway and day.ends_at <= postponed_at))
+            (day, self._is_held(day) or (is_midway and day.ends_at <= postponed_local))
             for day in self.days
-            if not day.cancelled and day.starts_at <= postponed_at
+            if not day.cancelled and day.starts_at <= postponed_local
         ]
 
 
@@ -84,3 +99,8 @@ class LocalStart:
         """The local start, to be formatted in the zone UTC."""
         at_ms = instant_ms(self.starts_at, "UTC")
         return UnknownTime(at_ms) if self.undated else at_ms
+
+
+def _local_minute(iso_time: str) -> str:
+    """Cut off the seconds and the offset, so that local times can be compared as text."""
+    return iso_time[: len("2027-05-01T10:00")]

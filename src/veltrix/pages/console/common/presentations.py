@@ -22,8 +22,8 @@ from veltrix.pages.console.common.edit_conflicts import EditConflict, form_error
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.text_edits import review_translations
 
-_POINTER_AFFIXES: Final = re.compile(r"^/(sections/\d+/(cards/\d+/)?)?|/values\b.*")
-"""What surrounds the field name in a JSON pointer such as `/sections/0/cards/2/text/values/en`."""
+_SECTION_OR_CARD_PREFIX: Final = re.compile(r"^/(sections/\d+/(cards/\d+/)?)?")
+_TRANSLATION_SUFFIX: Final = re.compile(r"/values\b.*")
 
 
 class EditedPresentation:
@@ -55,23 +55,40 @@ class EditedPresentation:
         return self._visitor.redirect(next_page, "saved")
 
     def dialog(
-        self, template: str, current: Fields, submitted: Fields, problem: Problem | None, **values: Any
+        self, template: str, stored_fields: Fields, submitted: Fields, problem: Problem | None, **values: Any
     ) -> HttpResponse:
-        """Render a form whose fields are named like the end of their JSON pointers."""
-        typed = problem.merge.fields if isinstance(problem, EditConflict) else submitted
+        """Render a form with the stored values, or with the user's input after a failed submission."""
         faults = {
-            _POINTER_AFFIXES.sub("", pointer): message
+            _field_name(pointer): message
             for pointer, message in form_error_messages(self._visitor, problem).items()
         }
         return self._visitor.page(
             template,
             problem,
             event=self.event,
-            fields={SEEN: field_hashes(current), **current, **typed},
+            fields=_shown_fields(stored_fields, submitted, problem),
             faults=faults,
             limits=limits,
             **values,
         )
+
+
+def _shown_fields(stored: Fields, submitted: Fields, problem: Problem | None) -> Fields:
+    """Return the values of the form's fields, including the hidden field `SEEN`.
+
+    `SEEN` records the stored values on which the user's edit is based, to detect edits by others.
+    """
+    fresh_form = {SEEN: field_hashes(stored), **stored}
+    if isinstance(problem, EditConflict):
+        # The merge combines both users' edits. It has no `SEEN`, so the next submission wins the conflict.
+        return fresh_form | problem.merge.fields
+    # A submitted form brings its own `SEEN`, so edits by others since it was opened are still detected.
+    return fresh_form | submitted
+
+
+def _field_name(pointer: str) -> str:
+    """Return the form field for a JSON pointer: `/sections/0/cards/2/line/values/en` gives `line`."""
+    return _TRANSLATION_SUFFIX.sub("", _SECTION_OR_CARD_PREFIX.sub("", pointer))
 
 
 def presentation_path(owner: str) -> str:

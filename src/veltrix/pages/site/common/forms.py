@@ -49,6 +49,9 @@ _FIELDS_MAX = 1_000
 QUANTITY_PREFIX: Final = "n."
 """The name prefix of the quantity fields."""
 _TICKET_FIELD: Final = re.compile(r"s([0-9]{1,2})\.(.+)", re.DOTALL)
+_CONTACT_INDEX: Final = 0
+_NO_TYPE: Final = ""
+"""The type key of the contact's ticket while nothing is selected."""
 
 
 def read_form(raw: bytes) -> dict[str, str]:
@@ -85,37 +88,64 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.ticket_types if addon.addon_to is not None}
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
-    admission_keys = [ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None]
-    admission_keys.sort(key=spec.is_donation)  # the first entry is the contact's ticket
-    # One type key for each requested person. A group ticket counts once for each of its members.
-    unassigned = [
-        key for key in admission_keys for _ in range(_quantity(values, key) * item_count(spec, key))
-    ]
-    unassigned = unassigned[: limits.TICKETS_PER_REGISTRATION_MAX]
-    # The type key of each existing ticket, by index. It is "" if the quantities no longer include the type.
-    type_by_index: dict[int, str] = {}
-    while (type_key := values.get(f"s{len(type_by_index)}.category")) is not None:
-        requested = type_key if type_key in unassigned else _earlier_step_among(unassigned, type_key, spec)
-        if requested:
-            unassigned.remove(requested)
-        type_by_index[len(type_by_index)] = type_key if requested else ""
-    # Reuse the tickets that lost their type before adding new ones.
-    for index, type_key in type_by_index.items():
-        if not type_key and unassigned:
-            type_by_index[index] = unassigned.pop(0)
-    # The contact's ticket must stay, so it takes the type of the last ticket, which is removed instead.
-    typed_indexes = [index for index, type_key in type_by_index.items() if type_key]
-    if typed_indexes and not type_by_index[0]:
-        type_by_index[0] = type_by_index.pop(typed_indexes[-1])
-    # Keep the tickets that still have a type, and always the contact's ticket at index 0.
-    kept_indexes = [index for index, type_key in type_by_index.items() if type_key or index == 0]
-    _renumber_tickets(values, kept_indexes)
-    type_keys = [type_by_index[index] for index in kept_indexes] + unassigned
-    if not type_keys:
-        type_keys = [""]
+    requested_keys = _requested_type_keys(values, spec)
+    kept_keys_by_index, added_keys = _reuse_tickets(_existing_type_keys(values), requested_keys, spec)
+    _renumber_tickets(values, list(kept_keys_by_index))
+    type_keys = [*kept_keys_by_index.values(), *added_keys] or [_NO_TYPE]
     values |= {f"s{index}.category": type_key for index, type_key in enumerate(type_keys)}
     values["seats"] = str(len(type_keys))
-    return list(range(len(kept_indexes), len(type_keys)))
+    return list(range(len(kept_keys_by_index), len(type_keys)))
+
+
+def _requested_type_keys(values: Mapping[str, str], spec: EventSpec) -> list[str]:
+    """Return one type key for each requested ticket. A group ticket counts once for each of its members."""
+    keys = [ticket_type.key for ticket_type in spec.ticket_types if ticket_type.addon_to is None]
+    donations_last = sorted(keys, key=spec.is_donation)  # because the first ticket is the contact's
+    requested_keys = []
+    for key in donations_last:
+        requested_keys += [key] * (_quantity(values, key) * item_count(spec, key))
+    return requested_keys[: limits.TICKETS_PER_REGISTRATION_MAX]
+
+
+def _existing_type_keys(values: Mapping[str, str]) -> list[str]:
+    """Return the type key of each ticket that the form already has."""
+    type_keys = []
+    index = 0
+    while f"s{index}.category" in values:
+        type_keys.append(values[f"s{index}.category"])
+        index += 1
+    return type_keys
+
+
+def _reuse_tickets(
+    existing_keys: Sequence[str], requested_keys: Sequence[str], spec: EventSpec
+) -> tuple[dict[int, str], list[str]]:
+    """Return the type keys of the tickets that stay, in order and by their old index, and of those to add."""
+    unassigned = list(requested_keys)
+    kept: dict[int, str] = {}
+    spare_indexes = []
+    for index, type_key in enumerate(existing_keys):
+        if counted_key := _counted_as(type_key, unassigned, spec):
+            unassigned.remove(counted_key)
+            kept[index] = type_key
+        else:
+            spare_indexes.append(index)
+    # A ticket whose type is no longer requested changes its type, so that the visitor's input is not lost.
+    for index in spare_indexes:
+        if unassigned:
+            kept[index] = unassigned.pop(0)
+    # The contact's ticket must stay, so it takes the type of the last ticket, which is removed instead.
+    if existing_keys and _CONTACT_INDEX not in kept:
+        kept[_CONTACT_INDEX] = kept.pop(max(kept)) if kept else _NO_TYPE
+    return dict(sorted(kept.items())), unassigned
+
+
+def _counted_as(type_key: str, requested_keys: Sequence[str], spec: EventSpec) -> str | None:
+    """Return the requested type that a ticket counts towards: its own, or else an earlier price step."""
+    if type_key in requested_keys:
+        return type_key
+    ticket_type = spec.ticket_type(type_key)
+    return next((key for key in dict.fromkeys(requested_keys) if ticket_type in price_steps(spec, key)), None)
 
 
 def _quantity(values: Mapping[str, str], key: str) -> int:
@@ -149,12 +179,6 @@ def assign_addons(
                 values[name] = addon.key
                 remaining_quantity[addon.key] -= 1
     return not any(remaining_quantity.values())
-
-
-def _earlier_step_among(keys: Iterable[str], type_key: str, spec: EventSpec) -> str:
-    """Return the first of `keys` that has `type_key` as one of its price steps, or ""."""
-    ticket_type = spec.ticket_type(type_key)
-    return next((key for key in dict.fromkeys(keys) if ticket_type in price_steps(spec, key)), "")
 
 
 def _renumber_tickets(values: dict[str, str], kept_indexes: list[int]) -> None:

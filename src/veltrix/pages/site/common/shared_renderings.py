@@ -50,22 +50,28 @@ class Placeholders:
     def __init__(self, fields: Mapping[type, Sequence[int]]) -> None:
         self._fields = fields
         self.named: dict[str, object] = {}
+        """The values that the caller has given a name."""
         self.numbered: dict[str, object] = {}
-        self.known: dict[object, str] = {}
-        """Predefined placeholders by value, which `insert` uses instead of numbered placeholders."""
+        """The other values that `insert` has replaced, by a running number."""
+        self.by_value: dict[object, str] = {}
+        """The named placeholders that `insert` uses instead of numbered placeholders."""
 
     def name(self, name: str, value: object) -> str:
         """Register a value under `name` and return its placeholder, which may be embedded in other texts."""
         self.named[name] = value
         return f"{_DELIMITER}{name}{_DELIMITER}" if value else ""
 
+    def name_everywhere(self, name: str, value: object) -> None:
+        """Register a value under `name`, and make `insert` use that placeholder wherever the value occurs."""
+        self.by_value[value] = self.name(name, value)
+
     def insert(self, value: Any) -> Any:
         """Return a copy of `value` in which the personal values are recursively replaced by placeholders."""
         if not value or (isinstance(value, str) and _DELIMITER in value):
             return value
         if isinstance(value, str | int):
-            if value in self.known:
-                return self.known[value]
+            if value in self.by_value:
+                return self.by_value[value]
             number = str(len(self.numbered))
             self.numbered[number] = value
             return f"{_DELIMITER}{number}{_DELIMITER}"

@@ -83,8 +83,9 @@ class _Skeleton(NamedTuple):
     """A cached model, with the order for which it was built."""
 
     model: OrderModel
-    placeholder_values: dict[str, object]
-    """The values of the unnamed (numbered) placeholders, which are reused for other orders."""
+    shared_values: dict[str, object]
+    """The values that `Placeholders.insert` replaced, but that this module does not name as personal. In a
+    proven skeleton, they are the same for all orders."""
     order_id: str
     built_at_s: int
     is_proven: bool
@@ -103,7 +104,7 @@ class OrderSkeletons:
         self._free_text_questions = {
             question.key for question in event.spec.form.questions if question.kind in _FREE_TEXT_KINDS
         }
-        self._by_shape: dict[bytes | None, _Skeleton] = {}
+        self._by_shape: dict[bytes, _Skeleton] = {}
 
     def model(
         self,
@@ -121,26 +122,26 @@ class OrderSkeletons:
         """
         order = access.registration
         shape = self._shape(access, builder, other_inputs)
-        # Wherever the link or a ticket number occurs in the model, it gets these named placeholders.
-        placeholders.known[access.link] = placeholders.name("link", access.link)
+        placeholders.name_everywhere("link", access.link)
         for index, number in enumerate(order.item_numbers()):
-            placeholders.known[number] = placeholders.name(f"number{index}", number)
+            placeholders.name_everywhere(f"number{index}", number)
+        if shape is None:
+            return _with_placeholders(order, builder.view(), build_model, placeholders)
         cached = self._by_shape.get(shape)
         now_s = now_ms // SECOND_MS
         if cached is not None and cached.is_proven and cached.built_at_s == now_s:
-            placeholders.numbered.update(cached.placeholder_values)
+            placeholders.numbered.update(cached.shared_values)
             self._fill_placeholders(order, builder, cached.model, placeholders)
             return cached.model
         model = _with_placeholders(order, builder.view(), build_model, placeholders)
-        if shape is not None and (cached or len(self._by_shape) < limits.PAGES_CACHED):
-            values = dict(placeholders.numbered)
-            # Proven if another order produced the same model and placeholder values.
+        if cached or len(self._by_shape) < limits.PAGES_CACHED:
+            shared_values = dict(placeholders.numbered)
             is_proven = (
                 cached is not None
                 and cached.order_id != order.id
-                and (cached.model, cached.placeholder_values) == (model, values)
+                and (cached.model, cached.shared_values) == (model, shared_values)
             )
-            self._by_shape[shape] = _Skeleton(model, values, order.id, now_s, is_proven)
+            self._by_shape[shape] = _Skeleton(model, shared_values, order.id, now_s, is_proven)
         return model
 
     def _shape(
@@ -190,7 +191,7 @@ class OrderSkeletons:
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
         views_by_placeholder = {str(item.number): item for item in view.tickets}
         for index, item in order.indexed(order.tickets_and_donations(with_ended=True)):
-            if ticket_view := views_by_placeholder.get(placeholders.known[item.number]):
+            if ticket_view := views_by_placeholder.get(placeholders.by_value[item.number]):
                 # Only a valid ticket has a code.
                 identity = builder.ticket_identity(index, item, is_valid=bool(ticket_view.ticket_code))
                 _ticket_placeholders(index, identity, placeholders)
