@@ -30,6 +30,7 @@ NAME_BY_LABEL = {
     "Due": "due_minor",
     "To refund": "to_refund_minor",
     "Received": "received_minor",
+    "Received so far": "received_minor",
 }
 
 Sighting = tuple[str, Mapping[str, int], Mapping[str, int]]
@@ -146,7 +147,9 @@ async def _in_sales_report(player: Player, counts: dict[Event, Counter[str]]) ->
     download = await player.request_ok("GET", f"/v1/sales-report-workbook?{period}")
     workbook = CalamineWorkbook.from_filelike(io.BytesIO(download.content))
     for sheet in workbook.sheet_names:
-        yield f"the sheet {sheet}", _column_sums(workbook.get_sheet_by_name(sheet).to_python()), total
+        headings, *rows, total_row = workbook.get_sheet_by_name(sheet).to_python()
+        yield f"the sheet {sheet}", _column_sums([headings, *rows]), total
+        yield f"the total of the sheet {sheet}", _column_sums([headings, total_row]), total
 
 
 def _whole_period(player: Player) -> str:

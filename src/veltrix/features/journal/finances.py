@@ -26,16 +26,14 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.journal import CASH_SIGNS, Entry, EntryKind, Totals
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.figures import total_of
 from veltrix.domain.money.orders import order_of
 from veltrix.features.journal.closed_months import ClosingStore, next_month
 from veltrix.features.journal.journal import Journal
 from veltrix.features.journal.operations import catch_up
 from veltrix.features.journal.provider_rows import ProviderRow, ProviderRows
-from veltrix.features.registrations.order_rows.figures import stored_figures
-from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.foundation.commands.buyers import previous_holders
 from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.commands.feature_interfaces import OrderFigures
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.cursors import (
     encode_cursor,
@@ -147,7 +145,7 @@ class _CashTransaction:
 
 class FinanceOperations:
     def __init__(
-        self, ports: Ports, signer: Signer, event_cache: EventCache, journal: Journal, orders: OrderRows
+        self, ports: Ports, signer: Signer, event_cache: EventCache, journal: Journal, orders: OrderFigures
     ) -> None:
         self._orders = orders
         self._queries = ports.queries
@@ -197,8 +195,7 @@ class FinanceOperations:
             event = await self._event(event_id)
             if event is None or event.status is not EventStatus.CANCELLED:
                 continue
-            figures = stored_figures((await self._orders.of_event(event_id)).totals, with_test_mode=False)
-            if to_refund_minor := total_of(figures.values()).to_refund_minor:
+            if to_refund_minor := (await self._orders.total_figures(event_id)).to_refund_minor:
                 by_event = by_currency[event.spec.ticket_types[0].currency]
                 by_event[event_id] = by_event.get(event_id, Totals())._replace(refund_minor=to_refund_minor)
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from veltrix.domain.events.event import Text
-from veltrix.features.series.occurrence_generator import template_title
-from veltrix.features.series.records import SeriesStore
+from veltrix.features.series.records import SeriesStore, template_title
 from veltrix.foundation.web.problems import FieldFault, invalid_body
 from veltrix.ports.event_query import UNFINISHED, EventQuery
 from veltrix.ports.paging import find_events

@@ -6,7 +6,8 @@ In the counts, `places` is the number of people with a ticket, and `returned` th
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 from veltrix.domain.events.event import Event
@@ -25,7 +26,6 @@ from veltrix.formats.formatting.formats import format_event_span, format_instant
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.schemas.figures import FiguresOut
 from veltrix.foundation.spreadsheets import xlsx_export
 from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
@@ -38,10 +38,18 @@ from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.system import Clock
 
-_COUNT_COLUMNS: Final = ("places", "unpaid", "waiting")
+_COUNT_TITLES: Final = {"places": "places", "unpaid": "not_paid", "waiting": "on_waitlist"}
 _QUESTIONS: Final = QueryParam(
     "questions", "Only these questions, by their keys, separated by commas.", {"type": "string"}
 )
+_COLUMNS: Final = QueryParam(
+    "columns",
+    "With `figures`, tickets and days have the console's columns. The default columns also count "
+    "reservations, and each person of a group.",
+    {"type": "string", "enum": ["figures"]},
+)
+
+_Table = tuple[list[Column], list[list[Any]]]
 
 
 class ReportFileOperations:
@@ -61,16 +69,19 @@ class ReportFileOperations:
         ORGANIZER,
         "With a sheet each for answers, tickets and days, in the language of `Accept-Language`.",
         scope=Scope.READ,
-        query=(TICKET_TYPE_PARAM,),
+        query=(TICKET_TYPE_PARAM, _COLUMNS),
         answers={200: BodySchema(None, xlsx_export.XLSX, "The workbook")},
         problems=("unknown_event",),
     )
     async def workbook(self, request: HttpRequest, query: Query, event: Event) -> Sendable:
         language = request.language
+        if query.get("columns", "figures") != "figures":
+            raise invalid_query("columns", "wrong_value", expected="figures")
         report = await self._reports.build_report(event, query, language)
-        workbook = await cancel_on_disconnect(
-            request, xlsx_export.write_workbook(self._isolation, *_sheets(report, event, language))
-        )
+        sales_tables = _figure_tables if "columns" in query else _count_tables
+        tables = {"answers": _answer_table(report, language), **sales_tables(report, language)}
+        sheets = _sheets(tables, event, report.currency, language)
+        workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, *sheets))
         return xlsx_export.download(workbook, [attachment(f"{event.spec.slug}-report.xlsx")])
 
     @Operation(
@@ -149,58 +160,93 @@ def _answer_rows(question: QuestionTotals, translations: Mapping[str, str]) -> I
         yield [translations["total"], question.sum, None, None]
 
 
-def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export.Sheet]:
-    """Yield the three sheets: answers, sales by ticket, and sales by day."""
+def _sheets(
+    tables: Mapping[str, _Table], event: Event, currency: str, language: str
+) -> Iterator[xlsx_export.Sheet]:
+    titles = texts(language, "documents")["report"]
+    for name, (columns, rows) in tables.items():
+        spec = SheetSpec(columns, event.spec.time_zone, title=titles[name], currency=currency)
+        yield xlsx_export.Sheet(spec, _single_page(rows))
+
+
+def _answer_table(report: Report, language: str) -> _Table:
     translations = texts(language, "documents")["report"]
-    count_columns = [
-        Column(name, ColumnType.NUMBER, translations[title])
-        for name, title in zip(_COUNT_COLUMNS, ("places", "not_paid", "on_waitlist"), strict=True)
+    columns = [
+        Column("question", title=translations["question"]),
+        Column("name", title=translations["answer"]),
+        *_count_columns(translations),
     ]
-    sales_columns = [
-        *count_columns,
-        Column("returned", ColumnType.NUMBER, translations["returned"]),
-        Column("price", ColumnType.PRICE, translations["amount"]),
-    ]
-    labels = texts(language, "console")["figures"]
-    figure_columns = [
-        Column("tickets", ColumnType.NUMBER, labels["tickets"]),
-        Column("people", ColumnType.NUMBER, labels["people"]),
-        Column("sales", ColumnType.PRICE, labels["sales"]),
-    ]
-
-    def sheet(title: str, columns: list[Column], rows: list[list[Any]]) -> xlsx_export.Sheet:
-        spec = SheetSpec(columns, event.spec.time_zone, title=translations[title], currency=report.currency)
-        return xlsx_export.Sheet(spec, _single_page(rows))
-
-    answers = [
+    rows = [
         [sanitize_multiline(question.label), *row]
         for question in report.questions
         for row in _answer_rows(question, translations)
     ]
-    answer_columns = [
-        Column("question", title=translations["question"]),
-        Column("name", title=translations["answer"]),
-        *count_columns,
+    return columns, rows
+
+
+def _figure_tables(report: Report, language: str) -> dict[str, _Table]:
+    """Return the sales by ticket and by day as the console shows them."""
+    console = texts(language, "console")
+    words, labels = console["reports"], console["figures"]
+    people = Column("figures.people", ColumnType.NUMBER, labels["people"])
+    waiting = Column("waiting", ColumnType.NUMBER, words["on_waitlist"])
+    cancelled = Column("cancelled", ColumnType.NUMBER, words["returned"])
+    sales = Column("figures.sales_minor", ColumnType.PRICE, labels["sales"])
+    due = Column("figures.due_minor", ColumnType.PRICE, labels["due"])
+    ticket_columns = [
+        Column("label", title=words["ticket"]),
+        Column("figures.sold", ColumnType.NUMBER, words["sold"]),
+        people,
+        Column("figures.reserved", ColumnType.NUMBER, labels["reserved"]),
+        waiting,
+        cancelled,
+        sales,
+        Column("figures_tax_minor", ColumnType.PRICE, words["tax"]),
+        due,
     ]
-    yield sheet("answers", answer_columns, answers)
-    tickets = [
-        [sanitize_multiline(row.label), *_sales_cells(row), row.sales_tax_minor, *_figure_cells(row.figures)]
-        for row in report.products
+    day_columns = [
+        Column("day", ColumnType.DAY, words["day"]),
+        Column("figures.tickets", ColumnType.NUMBER, labels["tickets"]),
+        people,
+        Column("figures.reserved_tickets", ColumnType.NUMBER, labels["reserved"]),
+        waiting,
+        cancelled,
+        sales,
+        due,
     ]
-    name_column = Column("name", title=translations["ticket"])
-    tax_column = Column("tax", ColumnType.PRICE, translations["tax"])
-    yield sheet("tickets", [name_column, *sales_columns, tax_column, *figure_columns], tickets)
-    days = [[day.day, *_sales_cells(day), *_figure_cells(day.figures)] for day in report.days]
-    day_column = Column("day", ColumnType.DAY, translations["day"])
-    yield sheet("days", [day_column, *sales_columns, *figure_columns], days)
+    return {"tickets": _table(ticket_columns, report.products), "days": _table(day_columns, report.days)}
 
 
-def _sales_cells(row: TicketSales | DaySales) -> list[int]:
-    return [row.places, row.unpaid, row.waiting, row.returned, row.sales_minor]
+def _count_tables(report: Report, language: str) -> dict[str, _Table]:
+    """Return the sales by ticket and by day with the default columns, which count seats and charges."""
+    translations, labels = texts(language, "documents")["report"], texts(language, "console")["figures"]
+    counts = [
+        *_count_columns(translations),
+        Column("returned", ColumnType.NUMBER, translations["returned"]),
+        Column("sales_minor", ColumnType.PRICE, translations["amount"]),
+    ]
+    figures = [
+        Column("figures.tickets", ColumnType.NUMBER, labels["tickets"]),
+        Column("figures.people", ColumnType.NUMBER, labels["people"]),
+        Column("figures.sales_minor", ColumnType.PRICE, labels["sales"]),
+    ]
+    ticket = Column("label", title=translations["ticket"])
+    tax = Column("sales_tax_minor", ColumnType.PRICE, translations["tax"])
+    day = Column("day", ColumnType.DAY, translations["day"])
+    return {
+        "tickets": _table([ticket, *counts, tax, *figures], report.products),
+        "days": _table([day, *counts, *figures], report.days),
+    }
 
 
-def _figure_cells(figures: FiguresOut) -> list[int]:
-    return [figures.tickets, figures.people, figures.sales_minor]
+def _count_columns(translations: Mapping[str, str]) -> list[Column]:
+    return [Column(name, ColumnType.NUMBER, translations[title]) for name, title in _COUNT_TITLES.items()]
+
+
+def _table(columns: list[Column], sales: Sequence[TicketSales | DaySales]) -> _Table:
+    """Fill the columns, whose names are paths of attributes. The first column has text."""
+    cells_of = attrgetter(*(column.name for column in columns))
+    return columns, [[sanitize_multiline(text), *numbers] for text, *numbers in map(cells_of, sales)]
 
 
 async def _single_page(rows: list[list[Any]]) -> AsyncIterator[list[list[Any]]]:

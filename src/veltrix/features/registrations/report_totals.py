@@ -100,7 +100,7 @@ class ReportTotals:
         unpaid = (
             registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
         )
-        quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
+        quarter = registration.sold_ms // 1000 // _QUARTER_HOUR_S
         states_by_ticket: dict[int, list[tuple[str, int]]] = {}
         figures = figures_by_item(event, registration)
         for item in registration.places(with_ended=True) + registration.donations(with_ended=True):

@@ -65,7 +65,7 @@ class TicketSales(People):
 
 
 class DaySales(People):
-    """The tickets of people who registered on a day, as they are now. The amount includes add-ons."""
+    """The tickets that were first sold on a day, as they are now. The amount includes add-ons."""
 
     day: str
     returned: int

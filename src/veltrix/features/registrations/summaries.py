@@ -61,6 +61,7 @@ class PaymentTotals(msgspec.Struct):
     charged_back_minor: int  # the payments that have been offset against chargebacks
     withdrawn_minor: int  # what banks have taken back in chargebacks
     donated_minor: int
+    unpaid: dict[str, int]  # the registrations with the payment state `due`, by status
 
     @property
     def ticket_refund_minor(self) -> int:
@@ -132,6 +133,7 @@ def _payment_totals(currency: str, counts: Mapping[str, dict[str, int]]) -> Paym
         charged_back_minor=money.get("charged_back", 0),
         withdrawn_minor=money.get("withdrawn", 0),
         donated_minor=money.get("donated", 0),
+        unpaid=counts["unpaid"],
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import NamedTuple
 
+from veltrix.domain.events.text import Text
 from veltrix.features.reports.periods import Period
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.ports.access import ApiKey
@@ -79,16 +80,16 @@ class SelectedSales:
         return [sales for sales in found if sales.event in self.events]
 
     async def _listed(self, event: str, outline: EventOutline) -> ListedEvent:
-        title = outline.title.best(self._language)
         ticket_types = {key: text.best(self._language) for key, text in outline.ticket_types.items()}
-        if await self._shares_row_of_series(outline):
-            return ListedEvent(outline.series, title, "", ticket_types)
+        if series_title := await self._title_of_shared_row(outline):
+            return ListedEvent(outline.series, series_title.best(self._language), "", ticket_types)
         day = "" if outline.day in (PASSES, POSTPONED) else outline.day
-        return ListedEvent(event, title, day, ticket_types)
+        return ListedEvent(event, outline.title.best(self._language), day, ticket_types)
 
-    async def _shares_row_of_series(self, outline: EventOutline) -> bool:
+    async def _title_of_shared_row(self, outline: EventOutline) -> Text | None:
+        """Return the title of the event's series, if all dates of the series share one row."""
         if not outline.series or self._selection.series or self._selection.event:
-            return False
+            return None
         if not self._key.can_access_event(outline.series):
-            return False
-        return await self._series.exists(self._key.organizer, outline.series)
+            return None
+        return await self._series.title_of(self._key.organizer, outline.series)

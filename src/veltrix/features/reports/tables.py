@@ -46,8 +46,7 @@ class _TableBuilder:
         self._period = period
         self._language = language
         self._words = texts(language, "console")["sales_report"]
-        # Ids are in order of creation, so a series gets the title of its newest date.
-        self._events = {events[event].row: events[event] for event in sorted(events)}
+        self._events = {event.row: event for event in events.values()}
 
     def sales_in(self, currency: str, current: Sums, earlier: Sums, postponed: Sums) -> CurrencySales:
         now, before, undated = (sums.by_currency[currency] for sums in (current, earlier, postponed))

@@ -14,7 +14,7 @@ from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 _TABLES: Final = ("months", "events", "ticket_types", "referrals")
 _COMPARED_FIGURES: Final = ("tickets", "people", "checked_in", "sales_minor")
 _FIGURES: Final = (*_COMPARED_FIGURES, "due_minor", "to_refund_minor", "received_minor")
-_RARE_FIGURES: Final = ("extras", "prepaid_minor", "disputed_minor", "external_minor")
+_RARE_FIGURES: Final = ("extras", "reserved_minor", "prepaid_minor", "disputed_minor", "external_minor")
 """The figures that get a column only if they are not zero."""
 
 
@@ -25,7 +25,7 @@ def report_sheets(report: SalesReport, language: str) -> Iterator[Sheet]:
     rare_figures = [name for name in _RARE_FIGURES if any(getattr(total, name) for total in totals)]
     for table in _TABLES:
         columns = _columns(table, [*_FIGURES, *rare_figures], translations)
-        rows = [_cells(row, currency, columns) for currency, row in _rows(report, table, words["postponed"])]
+        rows = [_cells(row, currency, columns) for currency, row in _rows(report, table, words)]
         if not report.complete:
             rows.insert(0, [words["incomplete"], *[None] * (len(columns) - 1)])
         yield Sheet(SheetSpec(columns, "UTC", title=words["tables"][table]), _single_page(rows))
@@ -35,6 +35,7 @@ def _columns(table: str, figures: list[str], translations: Mapping[str, Any]) ->
     """Return a sheet's columns. The name of a figure's column is its path in a `SalesRow`."""
     words = translations["sales_report"]
     labels = {name: translations["figures"][name.removesuffix("_minor")] for name in figures}
+    labels["received_minor"] = words["received"]
     columns = [Column("name", title=words["tables"][table]), Column("currency", title=words["currency"])]
     columns += [Column(f"figures.{name}", _type_of(name), labels[name]) for name in figures]
     if table == "events":
@@ -46,12 +47,13 @@ def _columns(table: str, figures: list[str], translations: Mapping[str, Any]) ->
     return columns
 
 
-def _rows(report: SalesReport, table: str, postponed_label: str) -> Iterator[tuple[str, SalesRow]]:
+def _rows(report: SalesReport, table: str, words: Mapping[str, Any]) -> Iterator[tuple[str, SalesRow]]:
     for sales in report.currencies:
         for row in getattr(sales, table):
             yield sales.currency, row
+        yield sales.currency, SalesRow("", words["total"], None, sales.total, sales.year_earlier)
         if sales.postponed:
-            yield sales.currency, SalesRow("", postponed_label, None, sales.postponed, None)
+            yield sales.currency, SalesRow("", words["postponed"], None, sales.postponed, None)
 
 
 def _cells(row: SalesRow, currency: str, columns: list[Column]) -> list[Any]:

@@ -28,7 +28,14 @@ from veltrix.features.organizers.record_copies import EventRecords, RecordCopier
 from veltrix.features.series.occupancy import is_underbooked
 from veltrix.features.series.occurrence_records import series_records
 from veltrix.features.series.occurrence_settings import planned_body, with_open_slots
-from veltrix.features.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
+from veltrix.features.series.records import (
+    KIND,
+    Occurrence,
+    Series,
+    SeriesStore,
+    spec_fingerprint,
+    template_title,
+)
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind
 from veltrix.foundation.jobs.api_requests import JobApiClient
 from veltrix.foundation.jobs.due_work import DueWork, Retries
@@ -513,12 +520,6 @@ def unscheduled_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
         for occurrence in upcoming_occurrences(series, now_ms)
         if occurrence.at not in scheduled and occurrence.at >= now
     ]
-
-
-def template_title(template: Mapping[str, Any]) -> Any:
-    """The title of a template, in the API's format for translated texts."""
-    title = template["title"]
-    return title if isinstance(title, dict) else {"default": "en", "values": {"en": title}}
 
 
 def upcoming_occurrences(series: Series, now_ms: int) -> list[Occurrence]:

@@ -211,6 +211,12 @@ def spec_fingerprint(spec: EventSpec) -> str:
     return blake2b(encode_spec(replace(spec, series=None, metadata=())), digest_size=6).hexdigest()
 
 
+def template_title(template: Mapping[str, Any]) -> Any:
+    """The title of a template, in the API's format for translated texts."""
+    title = template["title"]
+    return title if isinstance(title, dict) else {"default": "en", "values": {"en": title}}
+
+
 class SeriesStore:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self.records: RecordStore[Series] = RecordStore(ports.documents, signer, ports.entropy, KIND, Series)
@@ -243,6 +249,10 @@ class SeriesStore:
     async def exists(self, organizer: str, series_id: str) -> bool:
         """Whether the series exists, according to the cache."""
         return await self.get_cached(organizer, series_id) is not None
+
+    async def title_of(self, organizer: str, series_id: str) -> Text | None:
+        series = await self.get_cached(organizer, series_id)
+        return None if series is None else Text(**template_title(series.template))
 
     async def delete(self, organizer: str, series_id: str) -> None:
         await self.slugs.release(organizer, series_id)

@@ -18,8 +18,8 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.values import replace
 from veltrix.features.series.occupancy import is_underbooked
-from veltrix.features.series.occurrence_generator import active_occurrences, template_title
-from veltrix.features.series.records import Occurrence, Series, Warn, spec_fingerprint
+from veltrix.features.series.occurrence_generator import active_occurrences
+from veltrix.features.series.records import Occurrence, Series, Warn, spec_fingerprint, template_title
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.event_times import LocalStart
 from veltrix.foundation.schemas.payment_methods import TextOut

@@ -8,6 +8,8 @@ from typing import NamedTuple, Protocol
 
 from veltrix.domain.commands import Invited, MemberProof
 from veltrix.domain.events.event import Event
+from veltrix.domain.events.text import Text
+from veltrix.domain.figures import Figures
 from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import ApiKey
 
@@ -20,6 +22,9 @@ class SeriesReader(Protocol):
 
     async def exists(self, organizer: str, series: str) -> bool:
         """Return whether the series exists. An event keeps its series id after the series is dissolved."""
+
+    async def title_of(self, organizer: str, series: str) -> Text | None:
+        """Return the series' own title, or None if the series does not exist."""
 
     async def events_of(self, organizer: str, series: str) -> list[str]:
         """Return the ids of a series' events, or none if the series does not exist."""
@@ -38,6 +43,16 @@ class SeriesReader(Protocol):
 
     async def is_sold_individually(self, event: Event) -> bool:
         """Whether the public can book or cancel the event individually, not only with its course."""
+
+
+class OrderFigures(Protocol):
+    """Implemented by `registrations.order_rows.reader.OrderRows`."""
+
+    async def events_needing_attention(self, organizer: str) -> tuple[list[str], bool]:
+        """Return the events whose orders may cause tasks, and whether the list is complete."""
+
+    async def total_figures(self, event: str) -> Figures:
+        """Return the figures of an event's orders, without those in test mode."""
 
 
 class RefundMails(Protocol):

@@ -6,17 +6,22 @@ A short address is a URL `/s/<word>`, with a word chosen by the organizer, that 
 
 from __future__ import annotations
 
+import html
 import io
+import re
 
 import httpx
 import pypdfium2
 import pytest
+import zxingcpp
 from PIL import Image
 from pypdfium2.raw import FPDF_PAGEOBJ_IMAGE
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.platform import EVENT, running_platform
+from tests.support.printing import pages_of
+from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain import limits
 
 pytestmark = pytest.mark.extended
@@ -101,6 +106,24 @@ async def test_share_page_offers_addresses_qr_code_and_poster():
             assert browser.page.content.startswith(signature)
         await browser.open(f"/console/events/{event}/qr-code?format=gif")
         assert browser.page.status_code == 400
+
+
+@pytest.mark.parametrize("of_series", [False, True])
+async def test_the_qr_code_and_the_poster_hold_the_link_with_a_source(of_series):
+    async with running_console() as (platform, _, sign_in):
+        series, _ = await create_rebookable_series(platform)
+        event = await platform.open_event()
+        browser = await sign_in()
+        path = f"/console/series/{series}" if of_series else f"/console/events/{event}"
+        page = html.unescape(await browser.open(f"{path}/share?ref=Town+Hall"))
+        link = re.search(r'http[^"<\s]*\?ref=town-hall', page)[0]
+        poster_path, png_path, _ = re.findall(r'href="([^"]*/qr-code[^"]*)"', page)
+        (poster,) = pages_of(await browser.client.get(poster_path))
+        png = Image.open(io.BytesIO((await browser.client.get(png_path)).content))
+        for image in (poster.render(scale=2).to_pil(), png):
+            assert [code.text for code in zxingcpp.read_barcodes(image.convert("L"))] == [link]
+        refused = await platform.organizer.get(f"/v1/events/{event}/qr-code?ref=ada@example.org")
+        assert refused.json()["errors"][0]["field"] == "query:ref"
 
 
 async def test_a_poster_has_the_events_own_picture():

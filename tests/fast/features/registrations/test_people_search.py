@@ -157,6 +157,7 @@ async def test_incremental_totals_match_rebuilt_rows():
             "payers": 2,
             "fee_minor": 0,
             "donated_minor": 0,
+            "unpaid": {"confirmed": 1},
         }
         assert sum(item["registrations"] for item in totals["hours"]) == 5
         assert await platform_row_differences(platform) == []

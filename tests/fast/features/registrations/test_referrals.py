@@ -7,6 +7,7 @@ from random import Random
 import pytest
 from msgspec import UNSET
 
+from tests.support.clock import wall_clock
 from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.released.contents import content_of
 from tests.support.series.bookings import book, booking_body
@@ -116,3 +117,15 @@ async def test_every_export_has_the_referral(by):
         for file_format, heading in (("xlsx", "referral"), ("readable", "Source")):
             rows = content_of((await export(file_format)).content)["Sheet1"]
             assert [row[heading] for row in rows if row.get(heading) not in (None, "", heading)] == ["poster"]
+
+
+async def test_an_events_report_counts_a_transferred_ticket_on_its_date_of_sale():
+    async with running_platform() as platform:
+        _, (event, *_) = await create_rebookable_series(platform)
+        link = accepted(await platform.register(event, order_body(tickets=2)))["link"]
+        wall_clock.move_to("2027-02-10T12:00", "UTC")
+        number = (await fetch_registration(platform, link))["seats"][1]["number"]
+        friend = order_body("Bo")["contact"]
+        accepted(await post_as_holder(platform, link, "transfer", seat=number, contact=friend))
+        days = accepted(await platform.organizer.get(f"/v1/events/{event}/report"))["days"]
+        assert [(day["day"], day["figures"]["tickets"]) for day in days] == [("2027-01-13", 2)]

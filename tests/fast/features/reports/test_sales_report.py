@@ -119,6 +119,14 @@ async def test_a_pass_counts_once_on_its_date_of_sale_and_its_visits_are_people(
         assert (await totals(date="event"), await totals(**BY_EVENT_IN_2031)) == ((1, 0, 3000), (0, 2, 0))
 
 
+async def test_a_series_has_its_own_title_even_if_it_sold_only_passes():
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform, title="Pottery")
+        await buy_pass(platform, sale)
+        (row,) = (await only_currency(platform.organizer))["events"]
+        assert (row["key"], row["label"]) == (series, "Pottery")
+
+
 async def test_a_postponed_event_has_its_own_row_until_it_gets_a_date():
     async with running_platform() as platform:
         event = EventClient(platform, await platform.open_event(**SHOP))
@@ -215,6 +223,8 @@ async def test_the_workbook_has_a_sheet_for_each_table():
         expected = {"Month": "January 2028", "Currency": "EUR", "Sales": 50, "Sales a year earlier": 25}
         assert {name: january[name] for name in expected} == expected
         assert sheets["Ticket type"][1][:7] == ["VIP", "EUR", 1, 1, 0, 99, 99]
+        for headings, *_, last_row in sheets.values():
+            assert (last_row[0], last_row[headings.index("Sales")]) == ("Total", 174)
 
 
 @pytest.mark.parametrize(

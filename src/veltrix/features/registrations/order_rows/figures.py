@@ -4,6 +4,7 @@ A figure is a number named `counter/key`, such as `money/paid`. Amounts are in m
 numbered from the Unix epoch. The counters are:
 
 - `labels`, `registrations`, `payments`: registrations by label, by status and by payment state.
+- `unpaid`: registrations with the payment state `due`, by status.
 - `taken`, `waiting`, `checked_in`: tickets by ticket type.
 - `entered`: tickets requested by undecided draw entries, by ticket type.
 - `with_ticket`: active registrations by ticket type.
@@ -200,6 +201,8 @@ def _add_money(figures: _Figures, registration: Registration, statement: Stateme
         figures[f"transfer_hours/{deadline_ms // HOUR_MS}"] = 1
     for state in statement.states:
         figures[f"payments/{state}"] = 1
+    if PaymentState.DUE in statement.states:
+        figures[f"unpaid/{registration.status}"] = 1
     if is_seated and registration.has_price():
         figures["money/priced"] += 1
     figures["money/due"] = statement.due_minor

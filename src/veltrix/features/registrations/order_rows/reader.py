@@ -14,9 +14,10 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.domain.figures import Figures, total_of
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.features.registrations.order_rows.figures import label_figures, order_row
+from veltrix.features.registrations.order_rows.figures import label_figures, order_row, stored_figures
 from veltrix.features.registrations.order_rows.writer import EncryptTexts, OrderRowWriter, read_orders
 from veltrix.features.registrations.scan import scan_registrations
 from veltrix.ports.errors import PortError
@@ -141,6 +142,11 @@ class OrderRows:
         except PortError:
             return await self._scan(event, sys.maxsize)
         return await self._stored(event)
+
+    async def total_figures(self, event: str) -> Figures:
+        """Return the figures of an event's orders, without those in test mode."""
+        orders = await self.of_event(event)
+        return total_of(stored_figures(orders.totals, with_test_mode=False).values())
 
     async def try_catch_up(self, partitions: Sequence[int] = ()) -> bool:
         """Bring the rows up to date. Return False if they are far behind, or cannot be written."""

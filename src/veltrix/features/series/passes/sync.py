@@ -41,12 +41,11 @@ from veltrix.features.series.occupancy import PUBLISHED_STATUSES
 from veltrix.features.series.occurrence_generator import (
     active_occurrences,
     series_api_key,
-    template_title,
     upcoming_occurrences,
 )
 from veltrix.features.series.passes.labels import gift_sale_title, pass_sale_title, pass_text, series_title_in
 from veltrix.features.series.passes.operations import BEGIN_EARLY_QUESTION
-from veltrix.features.series.records import KIND, PassSaleSettings, Series, SeriesStore
+from veltrix.features.series.records import KIND, PassSaleSettings, Series, SeriesStore, template_title
 from veltrix.features.series.schemas import is_manually_edited
 from veltrix.formats.formatting.formats import written_languages
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache

@@ -29,6 +29,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 
+REPORTS_PAGE: Final = "/console/reports"
 _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
 _PEOPLE_SECTIONS: Final = ("people", "memberships")
 _FINANCE_SECTIONS: Final = ("finances",)
@@ -156,7 +157,7 @@ class Navigation:
         if self._member.role is Role.DOOR:
             return links
         links.append(Link(labels["people"], "/console/people", current=section in _PEOPLE_SECTIONS))
-        links.append(Link(self._text["reports"]["title"], "/console/reports", current=section == "reports"))
+        links.append(Link(self._text["reports"]["title"], REPORTS_PAGE, current=section == "reports"))
         links.append(Link(labels["finances"], "/console/finances", current=section in _FINANCE_SECTIONS))
         if not self._member.events:
             tabs = self._organization_tabs()
@@ -213,7 +214,7 @@ class Navigation:
             Link(labels["export_tickets"], f"{whole_series.path}/people?by=seat", icon="download"),
             Link(labels["export_orders"], f"{whole_series.path}/people", icon="download"),
         ]
-        report = Link(self._text["reports"]["title"], f"/console/reports?scope={series.id}", icon="document")
+        report = Link(self._text["reports"]["title"], f"{REPORTS_PAGE}?scope={series.id}", icon="document")
         venue = [self._translated(representative.venue)] if representative and representative.venue else []
         return Header(
             title=self._translated(series.title),

@@ -14,10 +14,13 @@ class SourceLink(NamedTuple):
     """The name of the source, as the member entered it."""
     url: str
     """The link, or "" if no usable name was entered."""
+    query: str
+    """What to append to the query of a QR code's address, so that the code holds the link."""
 
 
 def source_link(visitor: Visitor, url: str) -> SourceLink:
     """Add the source that the request's query names to a public URL, which has no query."""
     typed = visitor.query.get(REFERRAL_FIELD, "")
     referral = clean_referral(typed)
-    return SourceLink(typed, url + referral_query(referral, "?") if referral else "")
+    link = url + referral_query(referral, "?") if referral else ""
+    return SourceLink(typed, link, referral_query(referral))

@@ -12,6 +12,7 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import read_event, summary_of, ticket_type_choices
+from veltrix.pages.console.common.navigation import REPORTS_PAGE
 from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
 from veltrix.pages.console.event.draw import requested_by_type
 from veltrix.ports.access import Scope
@@ -75,6 +76,7 @@ class ReportPages(PageGroup):
             requested=requested_by_type(visitor, event, totals) if event.draw else [],
             figures=totals.figures if totals.payments else None,
             report=report,
+            by_source=_sales_by_source(report),
             questions=[
                 _answers(visitor, event, question, _REPORT_ANSWERS_MAX) for question in report.questions
             ],
@@ -90,6 +92,8 @@ class ReportPages(PageGroup):
         if name not in _ENDPOINT_BY_FILE:
             raise Problem("not_found")
         query = {"category": parameters["category"]} if parameters.get("category") else {}
+        if name == "workbook":
+            query["columns"] = "figures"
         if questions := [
             field.removeprefix(_QUESTION_FIELD_PREFIX)
             for field in parameters
@@ -98,6 +102,20 @@ class ReportPages(PageGroup):
             query["questions"] = ",".join(questions)
         path = f"/v1/events/{visitor.event_id}/{_ENDPOINT_BY_FILE[name]}"
         return await visitor.api.send("GET", path, query=query)
+
+
+def _sales_by_source(report: Report) -> str:
+    """Return the link to the event's sales by source in all years that have any; empty without sales."""
+    if not report.days:
+        return ""
+    first_year, last_year = report.days[0].day[:4], report.days[-1].day[:4]
+    query = {
+        "scope": report.event,
+        "by": "referrals",
+        "from": f"{first_year}-01-01",
+        "to": f"{last_year}-12-31",
+    }
+    return f"{REPORTS_PAGE}?{urlencode(query)}#table"
 
 
 async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:

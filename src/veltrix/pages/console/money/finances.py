@@ -6,11 +6,12 @@ statements, and lists the transfers that could not be matched to an order (`ques
 
 from __future__ import annotations
 
+from collections import defaultdict
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from typing import Final
 
-from veltrix.features.journal.finances import MONTH, JournalPaymentPage, JournalTotalList
+from veltrix.features.journal.finances import MONTH, JournalPaymentPage, JournalTotal, JournalTotalList
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, media_type
 from veltrix.pages.console.common.pages import (
@@ -60,6 +61,19 @@ class FinancePages(PageGroup):
     async def open_amounts(self, visitor: Visitor) -> HttpResponse:
         totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals")
         return visitor.page("open_amounts.html", totals=totals.items, event_name=partial(event_name, visitor))
+
+    @console_page("GET", "/finances/year", "financesOfYear", Scope.READ)
+    async def year(self, visitor: Visitor) -> HttpResponse:
+        """Show the money that moved in each month of the chosen month's year."""
+        year = chosen_month(visitor).year
+        months_by_currency = defaultdict[str, list[tuple[date, JournalTotal]]](list)
+        for number in range(1, 13):
+            month = date(year, number, 1)
+            totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals", month=f"{month:%Y-%m}")
+            for total in totals.items:
+                if total.received_minor or total.returned_minor or total.withdrawn_minor:
+                    months_by_currency[total.currency].append((month, total))
+        return visitor.page("finances_of_year.html", year=year, months_by_currency=months_by_currency)
 
 
 def chosen_month(visitor: Visitor, default: str = "") -> date:

@@ -174,18 +174,7 @@ async def _figures(
         )
     ]
     if event.status != "cancelled":
-        due_link = orders_link("due")
-        figures.append(
-            Figure(labels["due"], money(totals.due_minor), link=due_link if totals.due_minor else None)
-        )
-        if totals.reserved_minor:
-            figures.append(
-                Figure(
-                    labels["reserved"],
-                    money(totals.reserved_minor),
-                    link=None if totals.due_minor else due_link,
-                )
-            )
+        figures += _unpaid_figures(visitor, sums, totals)
     # A refund is undecided until the organizer grants it or keeps the money as a fee.
     undecided_note = ""
     if 0 < sums.undecided_minor < totals.to_refund_minor and event.status != "cancelled":
@@ -203,6 +192,21 @@ async def _figures(
     if sums.returned_minor or len(figures) < _FIGURES_PER_ROW:
         figures.append(Figure(words["returned"], money(sums.returned_minor)))
     return figures
+
+
+def _unpaid_figures(visitor: Visitor, sums: PaymentTotals, totals: FiguresOut) -> Iterator[Figure]:
+    """Yield what is due and, if there is any, what is reserved, each with a link to its orders."""
+
+    def figure(name: str, minor: int, statuses: list[str]) -> Figure:
+        count = sum(sums.unpaid.get(status, 0) for status in statuses)
+        href = f"/console/events/{visitor.event_id}/people?payment=due&status={','.join(statuses)}"
+        link = Link(visitor.text["payments"]["orders"].format(count=count), href) if minor and count else None
+        return Figure(visitor.text["figures"][name], visitor.fmt.money(minor, sums.currency), link=link)
+
+    yield figure("due", totals.due_minor, [status for status in sums.unpaid if status != "held"])
+    if totals.reserved_minor:
+        # With nothing due, an unpaid confirmed order has reserved a further ticket.
+        yield figure("reserved", totals.reserved_minor, ["held"] if totals.due_minor else list(sums.unpaid))
 
 
 def _rows(visitor: Visitor, event: EventOut, payments: list[PaymentRow]) -> Iterator[ListedPayment]:

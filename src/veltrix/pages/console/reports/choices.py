@@ -11,9 +11,9 @@ from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.features.reports.periods import Period
 from veltrix.features.reports.schemas import SalesRow
 from veltrix.features.reports.tables import OTHER_ROWS
+from veltrix.pages.console.common.navigation import REPORTS_PAGE
 from veltrix.pages.kit.parts import Link
 
-REPORTS_PAGE: Final = "/console/reports"
 _TABLES: Final = ("months", "events", "ticket_types", "referrals")
 _PARAMETERS: Final = ("from", "to", "date", "scope", "by", "other")
 """`scope` is the id of an event or a series, `by` the table, and `other` opens the fields for any period."""

@@ -19,12 +19,15 @@ from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.member_events import menu_events
+from veltrix.pages.console.common.navigation import REPORTS_PAGE
 from veltrix.pages.console.common.pages import PageGroup, Visitor, console_page
+from veltrix.pages.console.money.views import FINANCES_PAGE
 from veltrix.pages.console.reports.chart import BarChart, bar_chart
-from veltrix.pages.console.reports.choices import REPORTS_PAGE, Choices
+from veltrix.pages.console.reports.choices import Choices
 from veltrix.ports.access import Scope
 
 _REPORT: Final = "/v1/sales-report"
+_OPEN_AMOUNTS: Final = ("reserved", "to_refund")
 
 
 class ShownRow(NamedTuple):
@@ -41,6 +44,8 @@ class CurrencySection(NamedTuple):
     has_year_earlier: bool
     chart: BarChart | None
     rows: list[ShownRow]
+    open_amounts: list[str]
+    """The figures beside the sales that get a column, because they are not zero."""
 
 
 class SalesReportPages(PageGroup):
@@ -75,6 +80,7 @@ class SalesReportPages(PageGroup):
             year=period.first.year if period == Period.year_of(period.first) else None,
             scopes=await _scope_options(visitor, choices.scope),
             workbook=f"{REPORTS_PAGE}/workbook?{urlencode(choices.values)}",
+            finances=f"{FINANCES_PAGE}/year?month={min(period.last, today):%Y-%m}",
             share=_share_dialog(choices.scope),
         )
 
@@ -85,14 +91,19 @@ class SalesReportPages(PageGroup):
 
 def _section(visitor: Visitor, sales: CurrencySales, choices: Choices, period: Period) -> CurrencySection:
     totals = [total for total in (sales.total, sales.year_earlier, sales.postponed) if total]
-    shows_money = any(total.sales_minor or total.received_minor for total in totals)
+    shows_money = any(total.sales_minor or total.received_minor or _open_amounts(total) for total in totals)
     rows = []
     for row in getattr(sales, choices.table):
-        if _has_sales(row.figures) or _has_sales(row.year_earlier):
+        if _has_sales(row.figures) or _open_amounts(row.figures) or _has_sales(row.year_earlier):
             day = visitor.fmt.day(date.fromisoformat(row.day), short=True) if row.day else ""
             rows.append(ShownRow(row, day, choices.row_href(row, period)))
     chart = bar_chart(sales, visitor.fmt, shows_money=shows_money)
-    return CurrencySection(sales, shows_money, _has_sales(sales.year_earlier), chart, rows)
+    has_year_earlier = _has_sales(sales.year_earlier)
+    return CurrencySection(sales, shows_money, has_year_earlier, chart, rows, _open_amounts(sales.total))
+
+
+def _open_amounts(figures: FiguresOut) -> list[str]:
+    return [name for name in _OPEN_AMOUNTS if getattr(figures, f"{name}_minor")]
 
 
 def _has_sales(figures: FiguresOut | None) -> bool:

@@ -104,14 +104,15 @@ class SeriesOptionPages(PageGroup):
         series = whole_series.series
         path = series_path(visitor.organizer_slug, series.id, series.slug or "")
         url = self.console.settings.current.base_url + path
+        link = source_link(visitor, url)
         return visitor.page(
             "series_share.html",
             problem,
             back=whole_series.path,
             url=url,
-            source_link=source_link(visitor, url),
+            source_link=link,
             model=whole_series.model,
-            code=Markup(qr_code(url).svg()),  # noqa: S704 - contains no user input
+            code=Markup(qr_code(link.url or url).svg()),  # noqa: S704 - contains no user input
             fields=fields,
             faults=_faults(visitor, problem),
         )

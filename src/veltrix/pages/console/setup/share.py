@@ -8,6 +8,7 @@ from veltrix.domain import limits
 from veltrix.features.organizers.branding import BrandingOut
 from veltrix.features.organizers.short_links import ShortAddressOut
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.referral_links import REFERRAL_FIELD
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.navigation import public_url
@@ -28,6 +29,7 @@ from veltrix.pages.site.event.event_previews import PreviewOut
 from veltrix.ports.access import Scope
 
 _SVG: Final = b"image/svg+xml"
+_CODE_PARAMETERS: Final = ("format", "dates", REFERRAL_FIELD)
 
 
 class SharePages(PageGroup):
@@ -45,7 +47,7 @@ class SharePages(PageGroup):
     async def code(self, visitor: Visitor) -> Sendable:
         """Serve the event's QR code, alone or on a poster."""
         event_id, parameters = visitor.event_id, visitor.query
-        query: Fields = {name: value for name, value in parameters.items() if name in ("format", "dates")}
+        query: Fields = {name: value for name, value in parameters.items() if name in _CODE_PARAMETERS}
         return await visitor.api.send("GET", f"/v1/events/{event_id}/qr-code", query=query)
 
     @console_page("GET", "/events/{event}/share", "share", Scope.READ)

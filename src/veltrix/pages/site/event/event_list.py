@@ -22,7 +22,8 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.features.organizers.websites import WebsiteOperations
-from veltrix.features.series.occurrence_generator import public_occurrences, template_title
+from veltrix.features.series.occurrence_generator import public_occurrences
+from veltrix.features.series.records import template_title
 from veltrix.features.series.slugs import series_path
 from veltrix.formats.formatting.formats import postponed_text
 from veltrix.formats.formatting.ical import (

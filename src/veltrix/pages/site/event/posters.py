@@ -8,11 +8,13 @@ import hashlib
 from collections.abc import Mapping
 from datetime import date
 from typing import Final
+from urllib.parse import unquote
 
 import msgspec
 
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.domain.orders.referrals import clean_referral
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.organizers.images import ImageOperations
 from veltrix.features.organizers.short_links import ShortLinkOperations
@@ -38,6 +40,7 @@ from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import WEBSITE, BodySchema, Operation, QueryParam, html_page
 from veltrix.foundation.web.problems import Problem, invalid_query
+from veltrix.foundation.web.referral_links import REFERRAL_FIELD, referral_query
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, attachment
 from veltrix.foundation.web.signatures import Query
 from veltrix.foundation.web.url_repair import url_language
@@ -62,6 +65,9 @@ _DATES: Final = QueryParam(
     "dates",
     "With `all`, the code of a date in a series links to the page of the series.",
     {"type": "string", "enum": ["all"]},
+)
+_REFERRAL: Final = QueryParam(
+    REFERRAL_FIELD, "The `referral` of the orders that come through the code.", {"type": "string"}
 )
 
 
@@ -106,7 +112,7 @@ class PosterOperations:
         WEBSITE,
         "The code links to the event's page, using the short URL if there is one.",
         scope=Scope.READ,
-        query=(_FORMAT, _DATES),
+        query=(_FORMAT, _DATES, _REFERRAL),
         answers={
             200: BodySchema(
                 None,
@@ -124,6 +130,9 @@ class PosterOperations:
             raise invalid_query("format", "wrong_value", expected=", ".join(_MEDIA_TYPES))
         if query.get("dates", "all") != "all":
             raise invalid_query("dates", "wrong_value", expected="all")
+        referral = clean_referral(query.get(REFERRAL_FIELD, ""))
+        if query.get(REFERRAL_FIELD) and not referral:
+            raise invalid_query(REFERRAL_FIELD, "wrong_value", expected="a word such as poster")
         event = (await load_own_event(self._event_cache, request)).event
         alias = (await self._brandings.find(event.organizer)).alias
         url = (await self._short_links.for_event(event.id)).url or self._links.named_page(event, alias)
@@ -139,6 +148,7 @@ class PosterOperations:
                     if not (occurrence.cancelled or occurrence.undated)
                 }
             )
+        url += referral_query(referral, "?")
         if file_format == "pdf":
             return await self._poster(request, event, url, upcoming_days)
         image = poster_qr_file(url, file_format, _PIXELS_PER_MODULE)
@@ -203,7 +213,7 @@ class PosterOperations:
         branding = await self._brandings.find(event.organizer, event.id)
         data = poster_data(event, branding, request.language)
         # The PDF renderer takes the contents of QR codes from `people`. A poster has a single code.
-        data |= {"people": [{"code": url}], "address": url.partition("://")[2]}
+        data |= {"people": [{"code": url}], "address": unquote(url.partition("://")[2])}
         if days:
             # Show the first and the last day, or only one if they are the same.
             period = dict.fromkeys(format_day(day, str(data["language"])) for day in (days[0], days[-1]))

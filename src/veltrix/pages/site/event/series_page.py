@@ -25,10 +25,9 @@ from veltrix.domain.passes import NO_DATES_LEFT, DateShortage, last_valid_day
 from veltrix.features.series.occurrence_generator import (
     active_occurrences,
     public_occurrences,
-    template_title,
     upcoming_occurrences,
 )
-from veltrix.features.series.records import Occurrence, Series, SeriesStore
+from veltrix.features.series.records import Occurrence, Series, SeriesStore, template_title
 from veltrix.features.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.features.series.slugs import series_path
 from veltrix.formats.formatting.formats import local_day, postponed_text

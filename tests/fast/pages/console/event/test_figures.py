@@ -1,6 +1,11 @@
 """Tests that pages, books and the API show each figure by its one definition."""
 
 import asyncio
+import html
+import io
+import re
+
+from python_calamine import CalamineWorkbook
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
@@ -75,6 +80,35 @@ async def test_a_table_is_one_ticket_and_four_people():
         assert "Sold People Cancelled Sales" in report and "Table 3 12 1 €300.00" in report
         _, table, _ = (await read(platform, f"/v1/events/{event}/report"))["tickets"]
         assert (table["places"], table["returned"]) == (12, 4), "the older fields count people"
+
+
+async def test_due_and_reserved_each_link_to_their_own_orders():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**GALA)
+        for name, method in (("Ada", "at_door"), ("Bob", "at_door"), ("Cleo", "transfer")):
+            await order(platform, event, name, "std", method=method)
+        owner = await sign_in()
+        page = await owner.open(f"/console/events/{event}/payments")
+        assert "Due €80 2 orders Reserved €40 1 order" in main_text(page)
+        links = re.findall(r'href="([^"]*payment=due[^"]*)"', page)
+        lists = [await owner.open(html.unescape(link)) for link in links]
+        assert [("Bob" in listed, "Cleo" in listed) for listed in lists] == [(True, False), (False, True)]
+
+
+async def test_an_events_spreadsheet_has_the_figures_of_its_page():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**GALA | {"categories": [TABLE | {"tax_percent": 25}]})
+        await order(platform, event, "Ada", "table", method="at_door")
+        await order(platform, event, "Bob", "table")
+        download = await (await sign_in()).client.get(f"/console/events/{event}/reports/workbook")
+        book = CalamineWorkbook.from_filelike(io.BytesIO(download.content))
+        assert book.get_sheet_by_name("Tickets").to_python() == [
+            ["Ticket", "Sold", "People", "Reserved", "Waitlist", "Cancelled", "Sales", "Included VAT", "Due"],
+            ["Table", 1, 4, 1, 0, 0, 100, 20, 100],
+        ]
+        assert book.get_sheet_by_name("Days").to_python()[1][1:] == [1, 4, 1, 0, 0, 100, 100]
+        refused = await platform.organizer.get(f"/v1/events/{event}/report-workbook?columns=all")
+        assert refused.json()["errors"][0]["field"] == "query:columns"
 
 
 async def test_a_cancelled_slot_has_no_places():

@@ -8,9 +8,12 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
+from tests.support.invoices.business import post_payment
 from tests.support.order_rows import rows_of_an_earlier_release
 from tests.support.registrations.sales import SHOP, sell, two_years_of_sales
+from tests.support.rescheduling import EventClient
 from tests.support.series.priced_series import paid_order, priced_series
+from tests.support.site.order_page import main_text
 from veltrix.ports.members import Role
 
 
@@ -36,8 +39,8 @@ async def test_last_years_takings_are_found_by_month_and_ticket_type_through_lin
         page = await treasurer.open(href(page, "Last year"))
         assert table(page) == [
             ["January 2028", "2", "2", "1", "€50.00", "€25.00"],
-            ["March 2028", "2", "2", "€124.00", "€0.00"],
-            ["Total", "4", "4", "1", "€174.00", "€25.00"],
+            ["March 2028", "2", "2", "€25.00", "€124.00", "€0.00"],
+            ["Total", "4", "4", "1", "€25.00", "€174.00", "€25.00"],
         ]
         assert "<title>January 2028: €50 · €25 in 2027</title>" in page
         assert (await treasurer.client.get(href(page, "Spreadsheet"))).content.startswith(b"PK")
@@ -96,3 +99,42 @@ async def test_a_series_exports_a_row_for_each_ticket_or_each_order():
             content = (await owner.client.get(href(page, label))).content
             sheet = CalamineWorkbook.from_filelike(io.BytesIO(content)).get_sheet_by_index(0)
             assert len(sheet.to_python()) == 1 + rows
+
+
+async def test_money_received_for_a_years_sales_is_told_from_money_received_in_that_year():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SHOP)
+        await sell(platform, event, "Ada")
+        late = await sell(platform, event, "Bo", 2, paid=False)
+        wall_clock.move_to("2028-02-10T12:00", "UTC")
+        await post_payment(platform, late["id"], 5000)
+        treasurer = await sign_in(Role.VIEWER)
+        page = await treasurer.open("/console/reports?from=2027-01-01")
+        assert "= Received so far €75" in main_text(page)
+        year = await treasurer.open(href(page, "Received by date of payment"))
+        assert table(year) == [["January 2027", "€25.00"], ["Total", "€25.00"]]
+        month = await treasurer.open(href(year, "January 2027"))
+        assert "Received in January 2027 €25.00" in main_text(month)
+
+
+async def test_an_events_report_leads_to_its_sources_with_their_reservations():
+    transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051"}
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(payment={"transfer": transfer})
+        await sell(platform, event, "Ada", paid=False, referral="poster")
+        owner = await sign_in()
+        report = await owner.open(f"/console/events/{event}/reports")
+        page = await owner.open(href(report, "Sales by source"))
+        assert "Reserved Sales" in main_text(page)
+        assert table(page) == [["poster", "€25.00", "€0.00"], ["Total", "€25.00", "€0.00"]]
+
+
+async def test_a_cancelled_event_is_listed_with_what_it_has_to_refund():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SHOP, title="Gala")
+        await sell(platform, event, "Ada")
+        await EventClient(platform, event).call("POST", "/cancel")
+        page = await (await sign_in()).open("/console/reports?by=events")
+        (title, *amounts), _ = table(page)
+        assert (title.startswith("Gala"), amounts) == (True, ["€25.00", "€0.00"])
+        assert "To refund Sales" in main_text(page)
