@@ -87,7 +87,7 @@ def total_of(parts: Iterable[Figures]) -> Figures:
 def figures_by_type(event: Event, registration: Registration) -> dict[str, Figures]:
     """Return a registration's figures by the key of the ticket type."""
     type_keys = {item.number: item.ticket_type for item in registration.items}
-    by_type = dict[str, Figures]()
+    by_type: dict[str, Figures] = {}
     for number, figures in figures_by_item(event, registration).items():
         key = type_keys.get(number, NO_TICKET_TYPE)
         by_type[key] = by_type[key] + figures if key in by_type else figures
@@ -102,7 +102,8 @@ def figures_by_item(event: Event, registration: Registration) -> dict[int, Figur
     """
     if registration.status is RegistrationStatus.DELETED:
         return {}
-    by_item = defaultdict[int, Figures](Figures)
+    by_item: defaultdict[int, Figures] = defaultdict(Figures)
+    admits_people = not event.spec.sells_passes
     for item in _valid_items(event, registration):
         figures = by_item[item.number]
         is_ticket = item.admits and not item.part_of and not registration.visit
@@ -111,7 +112,7 @@ def figures_by_item(event: Event, registration: Registration) -> dict[int, Figur
             figures.reserved_extras = int(not item.admits)
         elif item.admits:
             figures.tickets = int(is_ticket)
-            figures.people = int(not event.spec.sells_passes)
+            figures.people = int(admits_people)
             figures.checked_in = int(item.checked_in_ms is not None)
         else:
             figures.extras = 1
@@ -147,7 +148,8 @@ def _add_money(
 ) -> None:
     items = {item.number: item for item in registration.items}
     # The charged and the paid amount, by ticket number and pot.
-    charged, paid = defaultdict[tuple[int, Pot], int](int), defaultdict[tuple[int, Pot], int](int)
+    charged: defaultdict[tuple[int, Pot], int] = defaultdict(int)
+    paid: defaultdict[tuple[int, Pot], int] = defaultdict(int)
     for charge in account.charges:
         if charge.pot in _CHARGED_POTS:
             charged[charge.ticket_number, charge.pot] += charge.amount_minor
