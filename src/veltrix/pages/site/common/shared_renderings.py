@@ -122,12 +122,14 @@ class SharedRenderings:
 def cache_key_of(inputs: object) -> bytes | None:
     """Serialize the inputs as a cache key, or return None if they cannot be serialized."""
     try:
-        return msgspec.msgpack.encode(inputs, enc_hook=_encode_markup)
+        return msgspec.msgpack.encode(inputs, enc_hook=_encodable)
     except (TypeError, OverflowError):
         return None
 
 
-def _encode_markup(value: object) -> object:
+def _encodable(value: object) -> object:
+    if isinstance(value, Mapping):  # such as a read-only default
+        return dict(value)
     if isinstance(value, Markup):
         return msgspec.msgpack.Ext(0, value.encode())
     raise TypeError(f"{type(value)} cannot be compared")
