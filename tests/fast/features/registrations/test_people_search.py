@@ -141,6 +141,8 @@ async def test_incremental_totals_match_rebuilt_rows():
         totals = (await platform.organizer.get(path)).json()
         assert totals["registrations"] == {"confirmed": 3, "waitlisted": 1, "cancelled": 1}
         counted = {"taken": 3, "waiting": 1, "checked_in": 1, "registrations": 4}
+        figures = totals["tickets"][0].pop("figures")
+        assert (figures["tickets"], figures["sales_minor"], figures["due_minor"]) == (3, 3000, 1000)
         assert totals["tickets"] == [{"category": "std"} | counted]
         assert totals["payments"] == {
             "currency": "EUR",
