@@ -246,6 +246,7 @@ class Fix(Enum):
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
     CANCELLED_EVENT_MONEY_KEPT = 16, "keeping the money of a cancelled event"
     TRANSFER_KEEPS_SALE_DATE = 16, "transferred tickets that keep their date of sale"
+    LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

@@ -97,6 +97,12 @@ class Question(Struct, frozen=True):
         return "\n".join(text.best(language) for text in texts)
 
     @property
+    def wordings(self) -> set[str]:
+        """The wording in each of the question's languages."""
+        languages = [*self.label.values, *(self.help.values if self.help else ())]
+        return {self.wording(language) for language in languages}
+
+    @property
     def is_for_children(self) -> bool:
         """Whether the age limit implies a minor, who is unlikely to be the buyer."""
         return self.max_age is not None and self.max_age < limits.ADULT_MIN_AGE

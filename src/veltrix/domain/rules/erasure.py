@@ -17,7 +17,8 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.lookup import find_registration, next_version
+from veltrix.domain.rules.lookup import find_any_registration, find_registration, next_version
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 
 
@@ -53,7 +54,10 @@ def _entries_without_seats(context: Context, person: str) -> list[str]:
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     """Replace the encrypted data of the contact, a ticket's holder or a former holder, in any status."""
-    registration = find_registration(context, body.registration)
+    if body.withdraws_consent and context.has(Fix.LATE_WITHDRAWALS):
+        registration = find_any_registration(context, body.registration)
+    else:
+        registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)

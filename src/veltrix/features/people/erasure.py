@@ -14,9 +14,10 @@ import msgspec
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
 from veltrix.features.bulk.job_operations import JobOut, job_created
-from veltrix.features.people.lookup import PersonLookup
+from veltrix.features.people.lookup import FoundAddress, PersonLookup
 from veltrix.features.privacy.data_subject import DataSubject
 from veltrix.features.privacy.erasures import ErasureOperations
+from veltrix.features.privacy.payload_index import PayloadIndex
 from veltrix.features.privacy.person_records import PersonRecords, address_hash
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.foundation.jobs.steps import Step
@@ -81,14 +82,16 @@ class OrganizationErasure:
         job = await self._jobs.start(key, self.job_kind, params, dedup_key=request.recorded_key)
         return job_created(job, request.language)
 
-    async def erase(self, organizer: str, email: str, purpose: str) -> None:
-        """Erase the person with this canonical address. Raises a retryable `Problem` during an outage.
+    async def erase(
+        self, organizer: str, email: str, found: FoundAddress, purpose: str, index: PayloadIndex
+    ) -> None:
+        """Erase the person with this canonical address where it was `found`.
 
-        `purpose`, such as a job's id, makes a repeated call submit the same commands.
+        `purpose`, such as a job's id, makes a repeated call submit the same commands. Raises a retryable
+        `Problem` during an outage.
         """
-        events = await self._events_with(organizer, email)
-        for start in range(0, len(events), _EVENTS_PER_STEP):
-            await self._erasures.erase_in_events(events[start : start + _EVENTS_PER_STEP], email, purpose)
+        for event in found.events:
+            await self._erasures.erase_in_events({event: found.matches.get(event, [])}, email, purpose, index)
         await self._erase_outside_events(organizer, email, purpose)
 
     async def erase_buyer_without_address(self, registration_id: str, purpose: str) -> None:
@@ -99,21 +102,19 @@ class OrganizationErasure:
         """Erase the person from the next events. Each step searches again, because orders can move."""
         organizer, email = context.organizer, context.params.people["email"]
         erased = set(context.progress.erased_events)
-        remaining = [event for event in await self._events_with(organizer, email) if event not in erased]
+        await self._queries.sync_reads()  # a stale read could miss a recent order
+        found = await self._lookup.find(organizer, email)
+        remaining = [event for event in found.events if event not in erased]
         context.job.total = len(erased) + len(remaining)
         if not remaining:
             await self._erase_outside_events(organizer, email, context.id)
             return Step.DONE
         events = remaining[:_EVENTS_PER_STEP]
-        await self._erasures.erase_in_events(events, email, context.id)
+        matches = {event: found.matches.get(event, []) for event in events}
+        await self._erasures.erase_in_events(matches, email, context.id)
         context.progress.erased_events += events
         context.count("done", len(events))
         return Step.CONTINUE
-
-    async def _events_with(self, organizer: str, email: str) -> list[str]:
-        await self._queries.sync_reads()  # a stale read could miss a recent order
-        found = await self._lookup.find(organizer, email)
-        return sorted({*found.matches, *found.invitations})
 
     async def _erase_outside_events(self, organizer: str, email: str, purpose: str) -> None:
         await self._erasures.erase_in_stores(DataSubject(organizer, email, events=()))

@@ -24,6 +24,7 @@ from veltrix.features.people.erasure import OrganizationErasure
 from veltrix.features.people.expiry_records import ExpiryEntry, ExpiryStore, NameExpiry
 from veltrix.features.people.expiry_survey import Candidate, ExpirySurvey, cutoff_ms
 from veltrix.features.people.lookup import PersonLookup
+from veltrix.features.privacy.payload_index import PayloadIndex
 from veltrix.features.privacy.person_records import address_hash
 from veltrix.foundation.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
 from veltrix.foundation.jobs.steps import Step
@@ -51,6 +52,9 @@ class ExpiryParams(msgspec.Struct):
     batch: str
     erases: bool
     """Whether the job erases the announced people. Otherwise it surveys."""
+
+
+_ExpiryContext = JobContext[ExpiryParams, NoProgress]
 
 
 class NameExpiryWork:
@@ -114,15 +118,18 @@ class NameExpiryWork:
         context.job.counts = {"expired": expired, "spared": len(survey.candidates) - expired}
         return Step.DONE
 
-    async def _step(self, context: JobContext[ExpiryParams, NoProgress]) -> Step:
-        await self._ports.queries.sync_reads()  # a stale read could miss a recent order
-        record = await self._store.find(context.organizer)
-        if record is None or record.value.batch != context.params.batch:
-            return Step.DONE  # the organizer has changed the setting
+    async def _step(self, context: _ExpiryContext) -> Step:
         if context.params.erases:
-            return await self._erase_next(context, record)
-        await self._survey(context, record)
+            return await self._erase_batch(context)
+        if record := await self._unchanged_setting(context):
+            await self._survey(context, record)
         return Step.DONE
+
+    async def _unchanged_setting(self, context: _ExpiryContext) -> Record[NameExpiry] | None:
+        """Return the setting, or None if it has changed since the job was started."""
+        await self._ports.queries.sync_reads()  # a stale read could miss a recent order or setting
+        record = await self._store.find(context.organizer)
+        return record if record and record.value.batch == context.params.batch else None
 
     async def _survey(self, context: AnyJobContext, record: Record[NameExpiry]) -> None:
         organizer, setting = context.organizer, record.value
@@ -156,33 +163,46 @@ class NameExpiryWork:
             await survey.add_event(view.event)
             context.job.done += 1
 
-    async def _erase_next(self, context: AnyJobContext, record: Record[NameExpiry]) -> Step:
-        setting, job = record.value, context.job
-        if job.done >= setting.announced:
-            await self._store.settings.change(record, replace(setting, announced=0))
-            return Step.DONE
-        job.total = setting.announced
-        survey = self._new_survey(context, cutoff_ms(setting.surveyed_ms, setting.months))
-        entry = await self._store.entry(context.organizer, setting.batch, job.done)
-        candidate = await self._confirm(survey, entry) if entry else None
-        if candidate and candidate.email:
-            await self._erasure.erase(context.organizer, candidate.email, context.id)
-        elif candidate:
-            await self._erasure.erase_buyer_without_address(candidate.registration, context.id)
-        context.count("done" if candidate else "skipped")
-        return Step.CONTINUE
+    async def _erase_batch(self, context: _ExpiryContext) -> Step:
+        """Erase the announced people in one long step, so that they share one index of their events."""
+        index, job = PayloadIndex(self._ports), context.job
+        while record := await self._unchanged_setting(context):
+            setting = record.value
+            if job.done >= setting.announced:
+                await self._store.settings.change(record, replace(setting, announced=0))
+                break
+            if context.stopping:
+                return Step.CONTINUE
+            job.total = setting.announced
+            survey = self._new_survey(context, cutoff_ms(setting.surveyed_ms, setting.months))
+            entry = await self._store.entry(context.organizer, setting.batch, job.done)
+            is_erased = entry is not None and await self._erase_unless_spared(
+                survey, entry, context.id, index
+            )
+            context.count("done" if is_erased else "skipped")
+        return Step.DONE
 
-    async def _confirm(self, survey: ExpirySurvey, entry: ExpiryEntry) -> Candidate | None:
-        """Return the announced person, unless they were erased meanwhile or something spares them now."""
+    async def _erase_unless_spared(
+        self, survey: ExpirySurvey, entry: ExpiryEntry, purpose: str, index: PayloadIndex
+    ) -> bool:
+        """Check an announced person again, and return whether they were erased now.
+
+        Only the events that were checked are erased, so a simultaneous order for another one is safe.
+        """
         await survey.add_order(entry.registration)
-        for candidate in list(survey.expired()):
-            if self._address(survey, candidate) != entry.address:
-                continue
-            if candidate.email:
-                await survey.add_person(candidate.email)
-                await survey.spare_for_records(candidate.email)
-            return None if candidate.email in survey.kept else candidate
-        return None
+        announced = (each for each in survey.expired() if self._address(survey, each) == entry.address)
+        candidate = next(announced, None)
+        if candidate is None:
+            return False
+        if not candidate.email:
+            await self._erasure.erase_buyer_without_address(candidate.registration, purpose)
+            return True
+        found = await survey.add_person(candidate.email)
+        await survey.spare_for_records(candidate.email)
+        if candidate.email in survey.kept:
+            return False
+        await self._erasure.erase(survey.organizer, candidate.email, found, purpose, index)
+        return True
 
     def _new_survey(self, context: AnyJobContext, cutoff_ms: int) -> ExpirySurvey:
         return ExpirySurvey(self._lookup, self._payments, context.organizer, cutoff_ms, context.throttle)

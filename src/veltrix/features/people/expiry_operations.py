@@ -11,14 +11,13 @@ from veltrix.domain import limits
 from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.people.expiry import CountParams, NameExpiryWork
-from veltrix.features.people.expiry_records import ExpiryStore, NameExpiry
+from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.operations import ORGANIZER, Operation
 from veltrix.foundation.web.requests import Created, HttpRequest
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.registration import Ports
 
 NAME_EXPIRY_PATH: Final = "/v1/name-expiry"
 _Months = Annotated[int, Meta(ge=1, le=limits.NAME_EXPIRY_MONTHS_MAX)]
@@ -46,9 +45,8 @@ class NameCountIn(msgspec.Struct, forbid_unknown_fields=True):
 
 class NameExpiryOperations:
     def __init__(
-        self, ports: Ports, gateway: CommandGateway, store: ExpiryStore, work: NameExpiryWork, jobs: JobRunner
+        self, gateway: CommandGateway, store: ExpiryStore, work: NameExpiryWork, jobs: JobRunner
     ) -> None:
-        self._ports = ports
         self._gateway = gateway
         self._store = store
         self._work = work
@@ -92,10 +90,7 @@ class NameExpiryOperations:
             await self._store.settings.remove(organizer, organizer)
         else:
             await self._require_update()
-            setting = NameExpiry(body.months, self._ports.entropy.token(8).hex())
-            await self._store.settings.update(
-                organizer, organizer, lambda _: setting, self._ports.clock.now_ms()
-            )
+            await self._store.start_over(organizer, body.months)
         if stored:
             await self._store.remove_entries(organizer, stored.value.batch)
         await self._work.start_if_due(organizer)

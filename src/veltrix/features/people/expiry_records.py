@@ -40,11 +40,17 @@ class ExpiryEntry(msgspec.Struct, array_like=True):
 class ExpiryStore:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._clock = ports.clock
+        self._entropy = ports.entropy
         self.settings = RecordStore(ports.documents, signer, ports.entropy, "name_expiry", NameExpiry)
         self._parts = RecordStore(ports.documents, signer, ports.entropy, "expiry_entries", list[ExpiryEntry])
 
     async def find(self, organizer: str) -> Record[NameExpiry] | None:
         return await self.settings.get(organizer, organizer)
+
+    async def start_over(self, organizer: str, months: int) -> None:
+        """Store the setting without a survey, which withdraws the announced batch."""
+        setting = NameExpiry(months, self._entropy.token(8).hex())
+        await self.settings.update(organizer, organizer, lambda _: setting, self._clock.now_ms())
 
     async def entry(self, organizer: str, batch: str, index: int) -> ExpiryEntry | None:
         number, position = divmod(index, _ENTRIES_PER_PART)

@@ -21,7 +21,7 @@ from veltrix.domain.passes import valid_until_ms, visits_left
 from veltrix.domain.statement import statement_of
 from veltrix.features.messaging.past_attendees import NEWS_QUESTION
 from veltrix.features.payments.online.records import PaymentRecord
-from veltrix.features.people.lookup import PersonLookup
+from veltrix.features.people.lookup import FoundAddress, PersonLookup
 from veltrix.features.privacy.data_subject import find_event_data
 from veltrix.features.registrations.order_rows.figures import order_row
 from veltrix.features.registrations.scan import scan_registrations
@@ -124,10 +124,10 @@ class ExpirySurvey:
                     await self._add(event, order, people)
             await self.throttle()
 
-    async def add_person(self, email: str) -> None:
-        """Add everything under an address, in all events."""
+    async def add_person(self, email: str) -> FoundAddress:
+        """Add everything under an address, in all events, and return where it occurs."""
         found = await self.lookup.find(self.organizer, email)
-        for event_id in {*found.matches, *found.invitations}:
+        for event_id in found.events:
             cached_event = await self.lookup.event_cache.latest(event_id)
             person = cached_event.hashes.person(email)
             data = await find_event_data(self.lookup.ports.queries, cached_event, person)
@@ -136,6 +136,7 @@ class ExpirySurvey:
             is_invited = event_id in found.invitations and not self._is_old(cached_event.event)
             if is_invited or data.refunds_due():
                 self.kept.add(email)
+        return found
 
     async def spare_for_records(self, email: str) -> None:
         """Keep a person who has a record, such as a membership, that had not ended by the cutoff."""

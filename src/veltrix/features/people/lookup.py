@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.text import Text
 from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.passes import valid_until_ms, visits_left
@@ -29,6 +30,8 @@ from veltrix.features.privacy.address_search import AddressSearch
 from veltrix.features.privacy.data_subject import SubjectEventData, find_event_data
 from veltrix.features.privacy.person_records import PersonRecords
 from veltrix.features.registrations.attendee_lookup import Match, email_matcher, holder_of
+from veltrix.features.registrations.consents import agreed_label
+from veltrix.formats.encoding.encryption import Consent
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.foundation.schemas.registration_responses import Price, format_timestamp
@@ -45,6 +48,10 @@ class FoundAddress(NamedTuple):
     """As in `AddressSearch`, with the latest event first."""
     invitations: dict[str, str]
     """The name on each invitation."""
+
+    @property
+    def events(self) -> list[str]:
+        return sorted({*self.matches, *self.invitations})
 
 
 class _Part(NamedTuple):
@@ -163,11 +170,18 @@ def _is_upcoming(event: Event, registration: Registration, now_ms: int) -> bool:
     return not spec.has_ended(now_ms)
 
 
+def _consent_text(consent: Consent, label: Text | None, language: str) -> str:
+    """Return the label that the person saw. `label` is the question's present one, unless it was removed."""
+    if label is None:
+        return agreed_label(consent.text, ()) or consent.key
+    return agreed_label(consent.text, label.values.values()) or label.best(language)
+
+
 def _consents(event: Event, match: Match, email: str, language: str) -> Iterator[PersonConsent]:
     """Yield the person's consents in a registration, and none of another attendee."""
     registration, contact = match.registration, match.decrypted.person
     is_person = email_matcher(email)
-    labels = {question.key: question.label.best(language) for question in event.spec.form.questions}
+    labels = {question.key: question.label for question in event.spec.form.questions}
     # In the contact's data, the key of a ticket's consent ends with the ticket's position.
     number_at = {str(position): number for position, number in enumerate(registration.item_numbers(), 1)}
     for author in filter(None, (contact, *match.decrypted.tickets.values())):
@@ -180,5 +194,5 @@ def _consents(event: Event, match: Match, email: str, language: str) -> Iterator
                 is_own = is_person(author.email)
             if is_own:
                 time = consent.time or format_timestamp(registration.decided_ms)
-                text = labels.get(question, consent.key)
+                text = _consent_text(consent, labels.get(question), language)
                 yield PersonConsent(registration.id, consent.key, text, time, consent.withdrawn)

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.facts import CONSENT_WITHDRAWN, FactKind, NumberedFact
 from veltrix.domain.values import replace
 from veltrix.features.privacy.address_search import AddressSearch
 from veltrix.features.privacy.news_consents import NewsConsents
@@ -43,7 +43,7 @@ class ConsentWithdrawals:
             return
         (decrypted,) = await decrypt_registrations(self._vault, [order])
         withdrawals = [each for each in personal_consents(form, order, decrypted) if each.withdrawn_ms]
-        for email in dict.fromkeys(withdrawal.person.email for withdrawal in withdrawals):
+        for email in dict.fromkeys(withdrawal.author.email for withdrawal in withdrawals):
             for match in await self._orders_of(organizer, email):
                 await self._withdraw_in(match, withdrawals)
 
@@ -62,17 +62,20 @@ class ConsentWithdrawals:
         form = (await self._event_cache.latest(order.event)).event.spec.form
         changed = dict[int | None, Person]()
         for consent in personal_consents(form, order, match.decrypted):
-            if ending := next((each for each in withdrawals if each.ends(consent)), None):
-                withdraw_consent(consent.person, consent.key, format_timestamp(ending.withdrawn_ms))
-                changed[consent.ticket_number] = consent.person
+            withdrawn_ms = next((each.withdrawn_ms for each in withdrawals if each.ends(consent)), None)
+            if withdrawn_ms is not None:
+                withdraw_consent(consent.author, consent.key, format_timestamp(withdrawn_ms))
+                changed[consent.ticket_number] = consent.author
         for ticket_number, person in changed.items():
             await self._news.save_withdrawal(order, person, ticket_number)
             order = replace(order, version=order.version + 1)
 
 
 def _edited_registration(numbered: NumberedFact) -> str | None:
-    """Return the id of a registration whose names or answers were edited. Other changes have a reason."""
+    """Return the id of a registration that was edited, which has no reason, or in which only a consent was
+    withdrawn."""
     fact = numbered.fact
-    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.registration and not fact.reason:
+    may_withdraw = not fact.reason or fact.reason == CONSENT_WITHDRAWN
+    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.registration and may_withdraw:
         return fact.registration.id
     return None

@@ -13,7 +13,7 @@ erases a person from all events.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -26,6 +26,7 @@ from veltrix.features.privacy.data_subject import (
     find_event_data,
 )
 from veltrix.features.registrations.attendee_lookup import (
+    Match,
     email_matcher,
     find_registrations,
     ticket_numbers_of_person,
@@ -78,9 +79,18 @@ class ErasureScopeFinder:
             api_key, email, *await self._find_in_linked_events(cached_event, email)
         )
 
-    async def find_in_events(self, event_ids: Sequence[str], email: str) -> DataSubject:
-        """Find the person in exactly these events, of which there is at least one."""
-        events = [await self._find_in_event(await self._event_cache.find(each), email) for each in event_ids]
+    async def find_in_events(self, matches: Mapping[str, Sequence[Match]], email: str) -> DataSubject:
+        """Find the person in at least one event, given the results of an `AddressSearch` by event id."""
+        events = []
+        for event_id, event_matches in matches.items():
+            cached_event = await self._event_cache.find(event_id)
+            event_data = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
+            event_data.guest_registrations = [
+                match.registration
+                for match in event_matches
+                if match.registration.person != event_data.person
+            ]
+            events.append(event_data)
         return await self._subject(email, events)
 
     async def find_without_address(

@@ -38,10 +38,11 @@ from veltrix.domain.rules_versions import Since
 from veltrix.features.privacy.data_subject import DataSubject, earlier_contacts, find_event_data
 from veltrix.features.privacy.erasure_scope import ErasureScope, ErasureScopeFinder
 from veltrix.features.privacy.key_rotation import KeyRotation
+from veltrix.features.privacy.payload_index import PayloadIndex
 from veltrix.features.privacy.replacement_payloads import encrypt_replacement
 from veltrix.features.privacy.stored_payloads import StoredPayload, stored_payloads
 from veltrix.features.privacy.stores import PersonalDataStore
-from veltrix.features.registrations.attendee_lookup import EmailMatcher, email_matcher
+from veltrix.features.registrations.attendee_lookup import EmailMatcher, Match, email_matcher
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.formatting.email_addresses import canonical_email, stored_email_forms
 from veltrix.foundation.commands.event_cache import CachedEvent
@@ -292,13 +293,24 @@ class ErasureOperations:
         refunds = [refund for event_data in scope.subject.events for refund in event_data.refunds_due()]
         return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible_count or UNSET)
 
-    async def erase_in_events(self, event_ids: Sequence[str], email: str, purpose: str) -> None:
-        """Erase a person from exactly these events. The same `purpose` submits the same commands."""
-        subject = await self._scopes.find_in_events(event_ids, email)
+    async def erase_in_events(
+        self,
+        matches: Mapping[str, Sequence[Match]],
+        email: str,
+        purpose: str,
+        index: PayloadIndex | None = None,
+    ) -> None:
+        """Erase a person from exactly the events of `matches`, which has the results of an `AddressSearch`.
+
+        The same `purpose` submits the same commands. A caller who erases many people passes one `index`.
+        """
+        subject = await self._scopes.find_in_events(matches, email)
         cached_events = [event_data.cached_event for event_data in subject.events]
         await self.erase_in_stores(subject)
         async with AsyncExitStack() as rotations:
-            hash_by_event = await self._attribute_keys(cached_events, email, trace="", rotations=rotations)
+            hash_by_event = await self._attribute_keys(
+                cached_events, email, trace="", rotations=rotations, index=index
+            )
             for cached_event in cached_events:
                 person = hash_by_event[cached_event.event.id]
                 command = await self._build_erasure_command(cached_event, person)
@@ -363,7 +375,12 @@ class ErasureOperations:
             await store.erase(subject)
 
     async def _attribute_keys(
-        self, cached_events: Sequence[CachedEvent], email: str, trace: str, rotations: AsyncExitStack
+        self,
+        cached_events: Sequence[CachedEvent],
+        email: str,
+        trace: str,
+        rotations: AsyncExitStack,
+        index: PayloadIndex | None = None,
     ) -> dict[str, str]:
         """Record which keys protect data of this address, so that the erasure destroys exactly these keys.
 
@@ -382,10 +399,15 @@ class ErasureOperations:
                 cached_event.event.id: _KeySearch(cached_event, email) for cached_event in in_partition
             }
             _, end_offset = await self._ports.log.bounds(partition)
-            await self._search(partition, 0, end_offset, searches)
+            if index is None:
+                await self._search(partition, 0, end_offset, searches)
             for cached_event in in_partition:
+                search = searches[cached_event.event.id]
+                if index is not None:
+                    payloads = await index.mentioning(cached_event, search.hashes, end_offset)
+                    await self._add_payloads(cached_event.event.id, payloads, search)
                 hash_by_event[cached_event.event.id] = await self._attribute_in_event(
-                    cached_event, searches[cached_event.event.id], end_offset, trace, rotations
+                    cached_event, search, end_offset, trace, rotations
                 )
         return hash_by_event
 
@@ -433,10 +455,12 @@ class ErasureOperations:
         async for batch in stored_payloads(self._ports, partition, searches, first, end):
             for event in dict.fromkeys(payload.event for payload in batch):
                 payloads = [payload for payload in batch if payload.event == event]
-                ciphertexts = [payload.encrypted for payload in payloads]
-                decrypted = await decrypt_payloads(self._ports.vault, event, ciphertexts)
-                for payload, data in zip(payloads, decrypted, strict=True):
-                    searches[event].add(payload, data)
+                await self._add_payloads(event, payloads, searches[event])
+
+    async def _add_payloads(self, event: str, payloads: Sequence[StoredPayload], search: _KeySearch) -> None:
+        decrypted = await decrypt_payloads(self._ports.vault, event, [each.encrypted for each in payloads])
+        for payload, data in zip(payloads, decrypted, strict=True):
+            search.add(payload, data)
 
     async def _search_corrected(self, event: str, search: _KeySearch) -> None:
         """Find the data of registrations from before their address was corrected to the person's."""

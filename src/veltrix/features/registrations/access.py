@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from msgspec import UNSET
 
-from veltrix.domain.commands import ChangeAnswers, Decline, Envelope, Transfer
+from veltrix.domain.commands import ChangeAnswers, Decline, Envelope, RemoveAttendee, Transfer
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import FormerHolder, Registration
 from veltrix.formats.encoding.requested_files import RequestedFile
@@ -72,5 +72,7 @@ class RegistrationAccess:
         envelope.holder, envelope.ticket_number = self.holder, self.ticket_number
         body = envelope.body
         # A `Transfer` with `corrects` only changes the same person's e-mail address.
-        if isinstance(body, ChangeAnswers | Decline) or (isinstance(body, Transfer) and body.corrects):
+        if isinstance(body, ChangeAnswers | Decline | RemoveAttendee) or (
+            isinstance(body, Transfer) and body.corrects
+        ):
             envelope.version = self.registration.version

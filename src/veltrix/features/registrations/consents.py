@@ -3,99 +3,146 @@
 A permission is the answer to a form question of the kind `PERMISSION`. It is also stored as a `Consent` under
 the question's key. For a per-ticket question, the key also has the ticket's position in the registration, as
 in `photos.2`.
+
+A contact answers for themselves and for the attendees in their order. An attendee whose data is encrypted
+separately answers for themselves.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import TypeAlias
 
 import msgspec
 
 from veltrix.domain.events.event import Form, Question, QuestionScope
 from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.domain.orders.registration import Registration
-from veltrix.formats.encoding.encryption import Answer, Consent, Person, PersonalData
+from veltrix.formats.encoding.encryption import Answer, Attendee, Consent, Person, PersonalData
 from veltrix.formats.formatting.email_addresses import same_email
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.foundation.schemas.registration_requests import parse_instant
 
-_THEMSELVES: Final = ""
+
+@dataclass(frozen=True, slots=True)
+class NamedAttendee:
+    """An attendee whom a contact has named. The same name in another of their orders is the same attendee."""
+
+    folded_name: str
+    email: str | None = field(compare=False)
 
 
 @dataclass(frozen=True, slots=True)
+class UnnamedAttendee:
+    """An attendee without a name, who can be recognized only within one booking."""
+
+    booking: str
+    number: int
+
+
+OtherAttendee: TypeAlias = NamedAttendee | UnnamedAttendee
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PersonalConsent:
     """A permission that was given in an order, and whom it concerns."""
 
-    question: Question
     key: str
-    person: Person
-    """The contact or guest in whose data it is stored."""
+    wordings: set[str]
+    """What was agreed to, in each language in which it is known."""
+    author: Person
+    """Who answered, and in whose data the consent is stored."""
     ticket_number: int | None
-    """The guest's ticket, or None for the contact."""
-    companion: str
-    """Identifies the companion for whom the contact answered. Empty if `person` answered for themselves."""
-    companion_email: str | None
+    """The ticket that has the author's data, or None if the author is the contact."""
+    given_for: OtherAttendee | None
+    """None if the author answered for themselves."""
     given_ms: int
-    withdrawn_ms: int
-    """0 while the permission is in force."""
+    withdrawn_ms: int | None
 
     def ends(self, other: PersonalConsent) -> bool:
         """Whether this withdrawal also ends `other`: the same person's earlier consent in the same words."""
-        if other.withdrawn_ms or other.given_ms > self.withdrawn_ms:
+        if self.withdrawn_ms is None or other.withdrawn_ms is not None:
             return False
-        languages = {*self.question.label.values, *other.question.label.values}
-        if all(self.question.wording(each) != other.question.wording(each) for each in languages):
+        if other.given_ms > self.withdrawn_ms or self.wordings.isdisjoint(other.wordings):
             return False
-        if self.companion == other.companion and same_email(self.person.email, other.person.email):
+        if self.given_for == other.given_for and same_email(self.author.email, other.author.email):
             return True
-        # Somebody else may have answered for this person, under the person's own address.
-        return not self.companion and same_email(self.person.email, other.companion_email or "")
+        # Somebody else may have answered for this author, under the author's own address.
+        if self.given_for is None and isinstance(other.given_for, NamedAttendee):
+            return same_email(self.author.email, other.given_for.email or "")
+        return False
 
 
 def personal_consents(form: Form, order: Registration, data: PersonalData) -> Iterator[PersonalConsent]:
     """Yield the permissions that were given in an order, including withdrawn ones."""
     questions = {question.key: question for question in form.permissions}
-    for ticket_number, person in ((None, data.person), *data.tickets.items()):
-        if person is None or not person.email:
+    for ticket_number, author in ((None, data.person), *data.tickets.items()):
+        if author is None or not author.email:
             continue
-        recorded = {consent.key: consent for consent in person.consents}
-        companions = _companions(order, person)
-        for key, is_allowed in _permission_answers(person, form):
+        recorded = {consent.key: consent for consent in author.consents}
+        attendees = _attendees_by_position(order, author)
+        for key, is_allowed in _permission_answers(author, form):
             question_key, _, position = key.partition(".")
+            if position and position not in attendees:
+                continue
             consent = recorded.get(key, Consent(key, version=""))
-            withdrawn_ms = 0 if is_allowed else parse_instant(consent.withdrawn or "") or 0
-            if position in companions and (is_allowed or withdrawn_ms):
-                given_ms = parse_instant(consent.time or "") or order.decided_ms
-                yield PersonalConsent(
-                    questions[question_key], key, person, ticket_number, *companions[position],
-                    given_ms, withdrawn_ms,
-                )  # fmt: skip
+            withdrawn_ms = None
+            if not is_allowed:
+                withdrawn_ms = parse_instant(consent.withdrawn or "")
+                if withdrawn_ms is None:  # it was never given
+                    continue
+            yield PersonalConsent(
+                key=key,
+                wordings=_agreed_wordings(questions[question_key], consent),
+                author=author,
+                ticket_number=ticket_number,
+                given_for=attendees.get(position),
+                given_ms=parse_instant(consent.time or "") or order.decided_ms,
+                withdrawn_ms=withdrawn_ms,
+            )
 
 
-def _companions(order: Registration, contact: Person) -> dict[str, tuple[str, str | None]]:
-    """Identify, by position, who has each ticket for which the contact answers, and add their address.
+def _attendees_by_position(order: Registration, contact: Person) -> dict[str, OtherAttendee | None]:
+    """Return who has each ticket for which the contact answers. None stands for the contact.
 
-    The first ticket without a name is the contact's. Further ones are known only within their booking.
+    The first ticket without a name is the contact's.
     """
-    # Each value is (identity, e-mail address). The empty position is that of the registration's own answers.
-    companions: dict[str, tuple[str, str | None]] = {"": (_THEMSELVES, None)}
-    attendees = dict(enumerate(contact.attendees))
-    unnamed = 0
+    attendees: dict[str, OtherAttendee | None] = {}
+    named = dict(enumerate(contact.attendees))
+    unnamed_count = 0
     for index, ticket in order.indexed(order.tickets_and_donations(with_ended=True)):
-        if ticket.payload is not None:  # a guest, who has consents of their own
+        if ticket.payload is not None:  # its attendee answers for themselves
             continue
-        attendee = attendees.get(index)
+        position, attendee = str(index + 1), named.get(index)
+        attendees[position] = None
         if attendee is None:
-            companion = f"{order.booking or order.id}/{unnamed}" if unnamed else _THEMSELVES
-            unnamed += 1
-        elif fold_name(attendee.name) == fold_name(contact.name):
-            companion = _THEMSELVES
-        else:
-            companion = f"named {fold_name(attendee.name)}"
-        companions[str(index + 1)] = companion, attendee.email if attendee else None
-    return companions
+            if unnamed_count:
+                attendees[position] = UnnamedAttendee(order.booking or order.id, unnamed_count)
+            unnamed_count += 1
+        elif not _is_contact(attendee, contact):
+            attendees[position] = NamedAttendee(fold_name(attendee.name), attendee.email)
+    return attendees
+
+
+def _is_contact(attendee: Attendee, contact: Person) -> bool:
+    if attendee.email and not same_email(attendee.email, contact.email):
+        return False
+    return fold_name(attendee.name) == fold_name(contact.name)
+
+
+def _agreed_wordings(question: Question, consent: Consent) -> set[str]:
+    """Return the question's wordings, or only the recorded one if the question was reworded since."""
+    if consent.text is None or consent.text in question.wordings:
+        return question.wordings
+    return {consent.text}
+
+
+def agreed_label(text: str | None, current_labels: Collection[str]) -> str | None:
+    """Return the label in a consent's `text`, unless its question still has that label."""
+    if not text or any(f"{text}\n".startswith(f"{label}\n") for label in current_labels):
+        return None
+    return text.partition("\n")[0]
 
 
 def without_unseen_consents(person: Person, shown: Form, target: Form) -> Person:
@@ -123,12 +170,14 @@ def record_permissions(person: Person, form: Form, form_version: int, time: str 
     the decision."""
     if not form.permissions:
         return
+    questions = {question.key: question for question in form.permissions}
     consents = {consent.key: consent for consent in person.consents}
     for key, allowed in _permission_answers(person, form):
         previous = consents.get(key)
         allowed_before = previous is not None and previous.withdrawn is None
         if allowed and not allowed_before:
-            consents[key] = Consent(key, str(form_version), time)
+            wording = questions[key.partition(".")[0]].wording(person.locale)
+            consents[key] = Consent(key, str(form_version), time, text=wording)
         elif previous is not None and allowed_before and not allowed:
             consents[key] = msgspec.structs.replace(previous, withdrawn=time)
     person.consents = list(consents.values())

@@ -20,10 +20,11 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, ChangeAnswers, Command, DataDifference, Transfer
+from veltrix.domain.commands import Actor, ChangeAnswers, Command, DataDifference, RemoveAttendee, Transfer
 from veltrix.domain.events.event import Form, QuestionScope
 from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
+from veltrix.domain.orders.payloads import payload_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
@@ -31,7 +32,7 @@ from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence
-from veltrix.features.registrations.consents import record_permissions
+from veltrix.features.registrations.consents import given_consents, record_permissions, withdraw_consent
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Attendee, Person, PersonalData
@@ -232,13 +233,14 @@ class CorrectionOperations:
 
     async def build_command(
         self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity
-    ) -> ChangeAnswers | Transfer:
-        """Build the command for the changes: a `Transfer` if the contact's address is corrected, otherwise
-        `ChangeAnswers`. Raises `Problem`."""
+    ) -> ChangeAnswers | RemoveAttendee | Transfer:
+        """Build the command for the changes, which is usually `ChangeAnswers`. Raises `Problem`."""
         body = sanitize_body(body)
         if body.former_holder is not UNSET:
             return await self._build_former_holder_command(body, body.former_holder, access, request)
         (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
+        if withdrawal := await self._build_late_withdrawal(body, access, request, decrypted):
+            return withdrawal
         if (
             access.link is not None
             # The organizer approved these particular people, so only the organizer may replace them.
@@ -279,6 +281,23 @@ class CorrectionOperations:
         return ChangeAnswers(
             access.registration.id, access.registration.person, payload, checked_version, difference
         )
+
+    async def _build_late_withdrawal(
+        self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity, data: PersonalData
+    ) -> RemoveAttendee | None:
+        """Build the command if the changes only withdraw consents in an order that is no longer active."""
+        order, event, number = access.registration, access.cached_event.event, access.ticket_number
+        person = data.person if number is None else data.tickets.get(number)
+        if person is None or BookedOccurrence(order, event).is_active:
+            return None
+        keys = _unticked_keys(body, order)
+        if not keys or not keys <= given_consents(person, event.spec.form):
+            return None
+        for key in keys:
+            withdraw_consent(person, key, self._now())
+        replaced, owner = payload_of(order, number)
+        payload = await self._encrypt(person, replaced.form_version, access, request)
+        return RemoveAttendee(order.id, owner or "", payload, number or UNSET, withdraws_consent=True)
 
     async def _accept_answers(
         self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity, data: PersonalData
@@ -554,6 +573,19 @@ class CorrectionOperations:
             faults += check_texts(f"{pointer}/answers", merged)
             answers[position] = merged or None
         return faults
+
+
+def _unticked_keys(body: ChangeBody, order: Registration) -> set[str]:
+    """Return the consent keys of the answers that are set to false, or none if anything else is changed."""
+    if body != ChangeBody(answers=body.answers, tickets=body.tickets):
+        return set()
+    answers = dict(body.answers)
+    positions = {number: position for position, number in enumerate(order.item_numbers(), start=1)}
+    for change in body.tickets:
+        if change.attendee is not UNSET or change.number not in positions:
+            return set()
+        answers |= {f"{key}.{positions[change.number]}": answer for key, answer in change.answers.items()}
+    return set(answers) if all(answer is False for answer in answers.values()) else set()
 
 
 def _own_details(person: Person) -> tuple[object, ...]:

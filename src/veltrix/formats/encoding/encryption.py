@@ -48,12 +48,13 @@ class Attendee(msgspec.Struct, omit_defaults=True):
 
 class Consent(msgspec.Struct, omit_defaults=True):
     """What the person agreed to. Without `time`, it was given when the command was decided. `withdrawn` is
-    the time of its withdrawal."""
+    the time of its withdrawal. `text` is the wording of the form's question at that time."""
 
     key: str
     version: str
     time: str | None = None
     withdrawn: str | None = None
+    text: str | None = None
 
 
 _SEQUENCE_MAX: Final = 2**31 - 1  # RFC 5545, 3.3.8

@@ -132,6 +132,7 @@ class ConsentOut(msgspec.Struct):
     version: str
     time: str
     withdrawn_at: str | UnsetType = UNSET
+    text: str | UnsetType = UNSET
 
 
 class MoneyOut(msgspec.Struct):
@@ -692,7 +693,13 @@ def consents_out(person: Person | None, decided_at: str) -> list[ConsentOut]:
     """Return the person's consents, using `decided_at` for any consent without a stored time."""
     consents = () if person is None else person.consents
     return [
-        ConsentOut(consent.key, consent.version, consent.time or decided_at, consent.withdrawn or UNSET)
+        ConsentOut(
+            consent.key,
+            consent.version,
+            consent.time or decided_at,
+            consent.withdrawn or UNSET,
+            consent.text or UNSET,
+        )
         for consent in consents
     ]
 

@@ -14,6 +14,7 @@ from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring import precautions
 from veltrix.ops.restoring.bookings import recover_bookings
+from veltrix.ops.restoring.name_expiry import restart_name_expiry
 from veltrix.ops.restoring.pauses import paused_events
 from veltrix.ops.restoring.payments import take_over_payments, unaccounted_payments
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 RestoreStep = Callable[["RestoreSession"], Awaitable[None]]
 STEPS: Final[Sequence[RestoreStep]] = (
     precautions.run,
+    restart_name_expiry,
     recover_bookings,
     take_over_payments,
 )

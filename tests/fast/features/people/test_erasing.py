@@ -6,7 +6,8 @@ from tests.support.platform import running_platform
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import partition_of
 from veltrix.features.people import erasure
-from veltrix.services.registration.wiring.personal_data import organization_erasure
+from veltrix.features.privacy.payload_index import PayloadIndex
+from veltrix.services.registration.wiring.personal_data import organization_erasure, person_lookup
 
 ADA = {"email": "ada@example.org"}
 
@@ -72,9 +73,10 @@ async def test_another_job_can_repeat_an_erasure_without_a_second_command():
     async with running_platform() as platform:
         order = await place_order(platform, await platform.open_event())
         service = platform.service
+        base, features = service.foundation, service.features
+        found = await person_lookup(base, features).find("acme", ADA["email"])
         for _ in range(2):
-            await organization_erasure(service.foundation, service.features).erase(
-                "acme", ADA["email"], "job"
-            )
+            index = PayloadIndex(base.ports)
+            await organization_erasure(base, features).erase("acme", ADA["email"], found, "job", index)
         facts = await platform.ledger.facts(partition_of(order["event"]), after_seq=0, limit=100)
         assert [numbered.fact.kind for numbered in facts].count(FactKind.PERSON_ERASED) == 1

@@ -27,9 +27,11 @@ from tests.support.tasks.causes import starting_in
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
+from veltrix.features.people.erasure import OrganizationErasure
 from veltrix.features.people.expiry_survey import ExpirySurvey
 from veltrix.features.privacy.export_schemas import PersonRecord
 from veltrix.features.privacy.person_records import PersonRecords
+from veltrix.formats.encoding import encryption
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 NEWS = {"questions": [{"key": "news", "label": "News", "kind": "permission"}]}
@@ -130,6 +132,111 @@ async def test_changing_the_setting_withdraws_the_announced_batch(months):
         await let_names_expire(platform)
         await let_names_expire(platform, months)
         await pass_days(15)
+        assert await names(platform, old) == {"Ada"}
+
+
+@in_simulated_time
+async def test_a_restore_announces_the_batch_again():
+    async with restorable_shop() as shop:
+        shop.event = await shop.platform.open_event(**EVENT, **starting_in(shop, days=2))
+        await shop.buy("Ada")
+        await shop.skip_days(200)
+        await let_names_expire(shop.platform)
+        backup = await shop.back_up()
+        await let_names_expire(shop.platform, None)
+        await shop.skip_days(15)
+        await shop.restore(backup)
+        await shop.start()
+        await shop.skip_days(13)
+        assert await names(shop.platform, shop.event) == {"Ada"}
+        assert "names_expiring" in await shop.tasks()
+        await shop.skip_days(2)
+        assert await names(shop.platform, shop.event) == set()
+
+
+async def test_the_cost_of_a_batch_grows_no_faster_than_its_event():
+    async with running_platform() as platform:
+        small, large = await open_event(platform), await open_event(platform, **DECEMBER)
+        for event, prefix, order_count in (small, "s", 3), (large, "l", 12):
+            for number in range(order_count):
+                attendee = {"name": "Gus", "email": f"{prefix}{number}@guests.example.org"}
+                seats = [{"category": "std", "attendee": attendee}]
+                await register(platform, event, f"Ada{prefix}{number}", seats=seats)
+        await let_names_expire(platform)
+        decryptions = []
+        for event, day in (small, "2031-10-01"), (large, "2032-07-01"):
+            await skip_to(platform, day)
+            with patch.object(encryption, "decrypt_content", wraps=encryption.decrypt_content) as decrypt:
+                await pass_days(14)
+                await asyncio.sleep(30)
+            assert await names(platform, event) == set()
+            decryptions.append(decrypt.call_count)
+        assert 0 < decryptions[1] <= 4.4 * decryptions[0]
+
+
+async def test_a_batch_erases_an_attendee_whom_a_spared_buyer_named_later():
+    async with running_platform() as platform:
+        old = await open_event(platform, form=NEWS)
+        await register(platform, old, "Ada")
+        await register(platform, old, "Gus")
+        nell = (await register(platform, old, "Nell", answers={"news": True}))["registration"]
+        ticket = {
+            "number": nell["seats"][0]["number"],
+            "attendee": {"name": "Gus", "email": "GUS@example.org"},
+        }
+        accepted(await platform.organizer.patch(f"/v1/registrations/{nell['id']}", json={"seats": [ticket]}))
+        await skip_to(platform, "2031-10-01")
+        await run_batch(platform)
+        assert await names(platform, old) == {"Nell"}
+
+
+async def test_an_order_that_arrives_after_the_last_check_is_not_erased():
+    async with running_platform() as platform:
+        old, later = await open_event(platform), await open_event(platform, **DECEMBER)
+        await register(platform, old, "Ada")
+        await skip_to(platform, "2031-10-01")
+        erase = OrganizationErasure.erase
+
+        async def order_and_erase(*arguments):
+            await register(platform, later, "Ada")
+            await erase(*arguments)
+
+        with patch.object(OrganizationErasure, "erase", order_and_erase):
+            await run_batch(platform)
+        assert (await names(platform, old), await names(platform, later)) == (set(), {"Ada"})
+
+
+async def test_a_waiting_order_spares_its_buyer_until_it_is_cancelled():
+    """An order for a pass can wait for longer than the pass would have been valid."""
+    async with running_platform() as platform:
+        _, sale = await create_pass_sale(platform, offer=OFFER | {"months": 1})
+        path = f"/v1/events/{sale}"
+        event = accepted(await platform.organizer.get(path))
+        limit = {"pools": [{"key": event["pools"][0]["key"], "capacity": 1}], "waitlist": {"size": 5}}
+        accepted(await platform.organizer.patch(path, json=limit))
+        await buy_pass(platform, sale)
+        body = order_body("Wim", ticket_type=event["categories"][0]["key"])
+        waiting = accepted(await platform.register(sale, body))
+        assert waiting["registration"]["status"] == "waitlisted"
+        await pass_days(250)
+        assert await count_names(platform) == {"expired": 1, "spared": 1}
+        accepted(await post_as_holder(platform, waiting["link"], "cancel"))
+        await pass_days(250)
+        assert await count_names(platform) == {"expired": 2, "spared": 0}
+
+
+async def test_a_waitlist_spares_people_only_while_its_event_can_take_place():
+    async with running_platform() as platform:
+        settings = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 5}}
+        old, later = (
+            await open_event(platform, **settings),
+            await open_event(platform, **settings, **DECEMBER),
+        )
+        for event, name in (old, "Ada"), (old, "Wim"), (later, "Bo"):
+            await register(platform, event, name)
+        assert (await register(platform, later, "Ada"))["registration"]["status"] == "waitlisted"
+        await skip_to(platform, "2031-10-01")
+        await run_batch(platform)
         assert await names(platform, old) == {"Ada"}
 
 

@@ -9,6 +9,8 @@ from tests.support.people import PAID, found_names, list_people, place_order, re
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.features.people import name_cache
+from veltrix.foundation.web.authentication import new_api_key
+from veltrix.ports.access import Scope
 
 PERMISSIONS = {
     "version": 1,
@@ -100,6 +102,30 @@ async def test_an_attendee_has_only_their_own_tickets_and_consents_and_no_amount
         ] == [("contact", 2, 3600, True), ("attendee", 1, 0, True)]
         assert [consent["text"] for consent in ada["consents"]] == ["Send me news"]
         assert [consent["text"] for consent in bo["consents"]] == ["Photos of me"]
+
+
+async def test_a_member_who_is_limited_to_one_event_learns_nothing_about_the_others():
+    async with running_platform() as platform:
+        own, other = await platform.open_event(), await platform.open_event()
+        await place_order(platform, own)
+        key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], platform.entropy, platform.clock)
+        platform.add_member_key(key, [own])
+        member = platform.client(secret)
+        paths = [f"/v1/people?q={text}" for text in ("", "a", "bo", "ada@example.org", "bo@example.org")]
+        paths += [f"/v1/people/profile?email={name}@example.org" for name in ("ada", "bo")]
+        before = [(await member.get(path)).raise_for_status().json() for path in paths]
+        for name in "Ada", "Bo", "Cy":
+            await place_order(platform, other, name)
+        assert await found_names(platform) != ["Ada"]
+        assert [(await member.get(path)).json() for path in paths] == before
+
+        cy = {"email": "cy@example.org"}
+        job = (await platform.organizer.post("/v1/people/erasures", json=cy)).json()
+        assert (await member.get(f"/v1/jobs/{job['id']}")).status_code in (403, 404)
+        assert (await member.post("/v1/people/erasures", json=cy)).status_code == 403
+        assert (await member.get("/v1/name-expiry")).status_code == 403
+        assert (await member.put("/v1/name-expiry", json={"months": 1})).status_code == 403
+        assert (await member.post("/v1/name-expiry/counts", json={"months": 1})).status_code == 403
 
 
 async def test_another_organizer_finds_nobody():

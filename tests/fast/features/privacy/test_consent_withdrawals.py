@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from tests.support.console.browsing import running_console
 from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.site.order_page import fetch_page_text
@@ -131,3 +132,89 @@ async def test_a_guests_withdrawal_reaches_their_own_order_and_not_the_buyers_co
         assert await ticket_answers(platform, source) == [True, False]
         assert await ticket_answers(platform, other) == [True, False]
         assert await ticket_answers(platform, own) == [False, True]
+
+
+async def cancel(platform, placed):
+    path = f"/v1/registrations/{placed['registration']['id']}/cancel"
+    (await platform.organizer.post(path)).raise_for_status()
+
+
+async def test_a_cancelled_orders_link_withdraws_a_consent_but_gives_none():
+    async with running_platform() as platform:
+        first, second = await open_dates(platform, [9] * 2, form=form())
+        cancelled, other = [await order(platform, event, answers=YES) for event in (first, second)]
+        await cancel(platform, cancelled)
+        link = cancelled["link"]
+        assert f"/r/{link}/permissions" in (await platform.public.get(f"/r/{link}")).text
+        assert "Tell Acme" in await fetch_page_text(platform, f"/r/{link}/permissions")
+        await choose(platform, link)
+        assert await answers(platform, cancelled, other) == [False, False]
+        assert f"/r/{link}/permissions" not in (await platform.public.get(f"/r/{link}")).text
+        for change in {"answers": YES}, {"answers": {"sponsor": False}, "contact": {"name": "Eve"}}:
+            response = await platform.public.patch(f"/v1/registrations/{link}", json=change)
+            assert response.json()["type"].endswith("not_active")
+
+
+async def test_a_consent_can_be_withdrawn_for_a_cancelled_ticket_and_a_cancelled_event():
+    async with running_platform() as platform:
+        (event,) = await open_dates(platform, [9], form=form(scope="seat"))
+        placed = await order(platform, event, seats=[ticket(), ticket("Tom")])
+        link, (own, toms) = placed["link"], (item["number"] for item in placed["registration"]["seats"])
+        (
+            await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": toms})
+        ).raise_for_status()
+        assert (await fetch_page_text(platform, f"/r/{link}/permissions")).count("Tell Acme") == 2
+        await choose(platform, link, seat=toms)
+        assert await ticket_answers(platform, placed) == [True, False]
+        (await platform.organizer.post(f"/v1/events/{event}/cancel")).raise_for_status()
+        assert (await fetch_page_text(platform, f"/r/{link}/permissions")).count("Tell Acme") == 1
+        await choose(platform, link, seat=own)
+        assert await ticket_answers(platform, placed) == [False, False]
+
+
+async def test_a_link_from_before_an_address_was_corrected_withdraws_nothing():
+    async with running_platform() as platform:
+        (event,) = await open_dates(platform, [9], form=form())
+        placed = await order(platform, event, answers=YES)
+        path = f"/v1/registrations/{placed['registration']['id']}"
+        (
+            await platform.organizer.patch(path, json={"contact": {"email": "new@example.org"}})
+        ).raise_for_status()
+        await cancel(platform, placed)
+        change = {"answers": {"sponsor": False}}
+        response = await platform.public.patch(f"/v1/registrations/{placed['link']}", json=change)
+        assert response.json()["type"].endswith("link_replaced")
+        (await platform.organizer.patch(path, json=change)).raise_for_status()
+        assert await answers(platform, placed) == [False]
+
+
+async def test_in_a_cancelled_order_each_link_withdraws_only_its_own_consent():
+    async with running_platform() as platform:
+        (event,) = await open_dates(platform, [9], form=form(scope="seat"))
+        placed = await order(platform, event, seats=[ticket(), ticket("Bo", "bo@example.org")])
+        await cancel(platform, placed)
+        own, guests = (item["number"] for item in placed["registration"]["seats"])
+        change = {"seats": [{"number": guests, "answers": {"sponsor": False}}]}
+        assert (await platform.public.patch(f"/v1/registrations/{placed['link']}", json=change)).is_error
+        await choose(platform, platform.signer.ticket_link(placed["registration"]["id"], guests, 1))
+        assert await ticket_answers(platform, placed) == [True, False]
+        assert "Tell Acme" in await fetch_page_text(platform, f"/r/{placed['link']}/permissions")
+        await choose(platform, placed["link"], seat=own)
+        assert await ticket_answers(platform, placed) == [False, False]
+
+
+async def test_a_consent_keeps_its_wording_when_the_question_is_reworded():
+    async with running_console() as (platform, _, sign_in):
+        reworded, acme = await open_dates(platform, [9] * 2, form=form())
+        (gamma,) = await open_dates(platform, [9], "gamma", form=form("Tell Gamma"))
+        source, same, other = [await order(platform, event, answers=YES) for event in (reworded, acme, gamma)]
+        change = {"form": form("Tell Gamma") | {"version": 2}}
+        (await platform.organizer.patch(f"/v1/events/{reworded}", json=change)).raise_for_status()
+        order_id = source["registration"]["id"]
+        person = (await platform.organizer.get("/v1/people/profile?email=ada@example.org")).json()
+        assert {each["registration"]: each["text"] for each in person["consents"]}[order_id] == "Tell Acme"
+        assert "Tell Acme" in await fetch_page_text(platform, f"/r/{source['link']}/permissions")
+        assert "Tell Acme" in await (await sign_in()).open(f"/console/events/{reworded}/people/{order_id}")
+        await choose(platform, source["link"])
+        assert await answers(platform, source, same, other) == [False, False, True]
+        assert "Tell Gamma" in await fetch_page_text(platform, f"/r/{source['link']}/permissions")

@@ -17,6 +17,7 @@ from markupsafe import Markup
 from veltrix.domain.events.event import QuestionKind
 from veltrix.features.invoices.operations import InvoiceOut
 from veltrix.features.privacy.erasures import RefundsDue
+from veltrix.features.registrations.consents import agreed_label
 from veltrix.features.registrations.metadata import organizers_metadata
 from veltrix.formats.encoding.encryption import Answer
 from veltrix.formats.encoding.file_answers import file_name
@@ -140,8 +141,10 @@ def _format_answers(
                 texts.append(text_of(choices[str(value)], visitor))
             else:
                 texts.append(file_name(value) or str(value))
+        label = text_of(question.label, visitor) if question else key
         consent = consents.get(f"{key}.{position}" if position else key)
         if question and question.kind is QuestionKind.PERMISSION and consent:
+            label = agreed_label(consent.text or None, question.label.values.values()) or label
             changed_at = consent.withdrawn_at or consent.time
             texts += (
                 visitor.fmt.day(changed_at, event.time_zone),
@@ -150,7 +153,7 @@ def _format_answers(
         text = ", ".join(texts)
         if question and question.kind is QuestionKind.FILE and file_name(answer):
             text = Markup('<a href="{}&amp;question={}" download>{}</a>').format(file_url, key, text)
-        pairs.append((text_of(question.label, visitor) if question else key, text))
+        pairs.append((label, text))
     return pairs
 
 

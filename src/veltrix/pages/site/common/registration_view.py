@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.model import DrawPhase
-from veltrix.domain.events.event import Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.events.event import Event, EventStatus, Question, QuestionKind, QuestionScope, Window
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
@@ -39,6 +39,7 @@ from veltrix.domain.slots.schedule import sorted_by_slot, stranded_tickets
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence
+from veltrix.features.registrations.consents import agreed_label
 from veltrix.formats.encoding.encryption import Person, PersonalData
 from veltrix.formats.encoding.requested_files import missing_answers, requested_files
 from veltrix.formats.formatting.formatter import Formatter
@@ -433,30 +434,40 @@ class RegistrationViewBuilder:
         ]
 
     def _permissions(self) -> Iterator[PermissionView]:
-        """The consent questions that the reader may answer."""
-        registration, only_ticket = self._registration, self._only_ticket
+        """The consent questions that the reader may answer. An inactive order has only given ones."""
         person = self.reader
-        if person is None or registration.status not in ACTIVE:
+        if person is None:
             return
-        for question in self._event.spec.form.questions:
-            if question.kind is not QuestionKind.PERMISSION:
-                continue
-            label, key = question.label.best(self._language), question.key
-            per_ticket = question.scope is QuestionScope.TICKET
-            is_attendee = only_ticket is not None
-            # An attendee sees a question about the whole order only if they have answered it themselves.
-            if is_attendee and not per_ticket and key not in person.answers:
-                continue
-            if is_attendee or not per_ticket:
-                yield PermissionView(key, label, person.answers.get(key) is True)
-                continue
-            answers_by_index = dict(enumerate(person.ticket_answers))
-            for index, ticket in registration.indexed(registration.tickets()):
-                # A ticket with its own encrypted data has an attendee who answers for it.
-                if ticket.payload is None:
-                    allowed = (answers_by_index.get(index) or {}).get(key) is True
-                    position = registration.place_of(ticket.number)
-                    yield PermissionView(key, label, allowed, ticket.number, position)
+        may_give = self._registration.status in ACTIVE and self._event.status is not EventStatus.CANCELLED
+        for question in self._event.spec.form.permissions:
+            for permission in self._permissions_for(question, person):
+                if permission.allowed or may_give:
+                    yield permission
+
+    def _permissions_for(self, question: Question, person: Person) -> Iterator[PermissionView]:
+        registration, key = self._registration, question.key
+        per_ticket = question.scope is QuestionScope.TICKET
+        is_attendee = self._only_ticket is not None
+        # An attendee sees a question about the whole order only if they have answered it themselves.
+        if is_attendee and not per_ticket and key not in person.answers:
+            return
+        if is_attendee or not per_ticket:
+            label = self._permission_label(question, person, key)
+            yield PermissionView(key, label, person.answers.get(key) is True)
+            return
+        answers_by_index = dict(enumerate(person.ticket_answers))
+        for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
+            allowed = (answers_by_index.get(index) or {}).get(key) is True
+            # A ticket with its own encrypted data has an attendee who answers for it.
+            if ticket.payload is None and (ticket.active or allowed):
+                label = self._permission_label(question, person, f"{key}.{index + 1}")
+                yield PermissionView(key, label, allowed, ticket.number, registration.place_of(ticket.number))
+
+    def _permission_label(self, question: Question, person: Person, consent_key: str) -> str:
+        """The label to which the person has agreed, or else the one to which they would agree now."""
+        texts = {consent.key: consent.text for consent in person.consents if not consent.withdrawn}
+        earlier_label = agreed_label(texts.get(consent_key), question.label.values.values())
+        return earlier_label or question.label.best(self._language)
 
     def _status(self) -> tuple[RegistrationStatus, str, str]:
         """The status to show, its heading, and a sentence if that needs one."""

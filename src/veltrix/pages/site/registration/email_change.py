@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, ChangeAnswers, Transfer
+from veltrix.domain.commands import Actor, ChangeAnswers, RemoveAttendee, Transfer
 from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.holder_versions import version_after
@@ -394,7 +394,7 @@ class EmailChangeOperations:
         )
         access = RegistrationAccess(registration, cached_event, token.holder)
         body = ChangeBody(contact=ContactChange(email=token.email))
-        command: Transfer | ChangeAnswers
+        command: ChangeAnswers | RemoveAttendee | Transfer
         if token.ticket_number:
             access, command = await self._corrections.build_guest_email_command(
                 access, token.ticket_number, token.email, request_identity

@@ -500,7 +500,6 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
         PeopleOperations(base.ports.queries, base.signer, features.names, person_lookup(base, features)),
         organization_erasure(base, features),
         NameExpiryOperations(
-            base.ports,
             base.submitter.gateway,
             ExpiryStore(base.ports, base.signer),
             name_expiry(base, features),
