@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.store import Household, MembershipList, MembershipStore
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
@@ -16,8 +17,9 @@ LIST_PATH: Final = LISTS_PATH + "/{membership_list}"
 
 
 class ListEditor:
-    def __init__(self, store: MembershipStore, locks: Locks) -> None:
+    def __init__(self, store: MembershipStore, locks: Locks, days: ListDays) -> None:
         self.store = store
+        self.days = days
         self._locks = locks
 
     async def load(self, organizer: str, list_id: str) -> MembershipList:

@@ -108,7 +108,8 @@ class MembershipImportOperations:
         await self._editor.load(organizer, membership_list_id)
         sheet = await self._read_upload(organizer, upload_id, body)
         stored = await self._editor.store.households.read(organizer, membership_list_id)
-        plan = await _compared(ImportPlan(sheet, body, self._clock.now_ms(), str), stored)
+        today = await self._editor.days.today(organizer)
+        plan = await _compared(ImportPlan(sheet, body, self._clock.now_ms(), today, str), stored)
         check_limits({**stored, **plan.changed})
         return plan.report
 
@@ -140,7 +141,8 @@ class MembershipImportOperations:
             sheet = await self._read_upload(organizer, upload_id, body)
             _check_importable(sheet)
             stored = await self._editor.store.households.read(organizer, membership_list_id)
-            plan = await _compared(ImportPlan(sheet, body, self._clock.now_ms(), id_of_row), stored)
+            today = await self._editor.days.today(organizer)
+            plan = await _compared(ImportPlan(sheet, body, self._clock.now_ms(), today, id_of_row), stored)
             await self._editor.write(organizer, membership_list_id, stored, plan.changed)
         return plan.report
 

@@ -20,7 +20,6 @@ from veltrix.features.memberships.schemas import (
 )
 from veltrix.features.memberships.spreadsheet import Sheet, SheetRow
 from veltrix.features.memberships.store import Household, Membership
-from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.name_matching import fold_name
 
 
@@ -41,11 +40,16 @@ class ImportPlan:
     """Collects the `report` and the `changed` households, one address at a time."""
 
     def __init__(
-        self, sheet: Sheet, options: MembershipImportIn, now_ms: int, id_of_row: Callable[[int], str]
+        self,
+        sheet: Sheet,
+        options: MembershipImportIn,
+        now_ms: int,
+        today: date,
+        id_of_row: Callable[[int], str],
     ) -> None:
         self._options = options
         self._now_ms = now_ms
-        self._today = local_day(now_ms, "UTC")
+        self._today = today
         self._id_of_row = id_of_row
         self._has_last_days = sheet.has("last_day")
         self.report = MembershipImportOut(len(sheet.rows), sheet.columns)

@@ -117,12 +117,13 @@ class MembershipListOperations:
             await self._store.delete(organizer, membership_list_id)
 
     async def _described(self, organizer: str, membership_list: MembershipList) -> MembershipListOut:
-        today = local_day(self._clock.now_ms(), "UTC")
+        time_zone = await self._editor.days.time_zone(organizer)
+        today = local_day(self._clock.now_ms(), time_zone)
         current = 0
         async for block in self._store.households.blocks(organizer, membership_list.id):
             current += sum(each.covers(today) for household in block.values() for each in household)
         return MembershipListOut(
-            membership_list.id, membership_list.name, list(membership_list.domains), current
+            membership_list.id, membership_list.name, list(membership_list.domains), current, time_zone
         )
 
 

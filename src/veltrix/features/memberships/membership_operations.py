@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Mapping
-from datetime import date
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -15,7 +14,6 @@ from veltrix.features.memberships.import_plan import name_words
 from veltrix.features.memberships.schemas import MembershipChange, MembershipIn, MembershipOut, MembershipPage
 from veltrix.features.memberships.store import MEMBERSHIP_PREFIX, Household, Membership
 from veltrix.formats.formatting.email_addresses import canonical_email
-from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.formats.formatting.sanitizing import has_encoding_error
 from veltrix.foundation.records.batches import small_batches
@@ -80,7 +78,7 @@ class MembershipOperations:
         page, next_cursor = paginate(
             entries, lambda entry: entry.membership.id, request, query, limits.PAGE_DEFAULT_ROWS
         )
-        today = self._today()
+        today = await self._editor.days.today(organizer)
         items = [MembershipOut.of(entry.address, entry.membership, today) for entry in page]
         return MembershipPage(items, len(entries), next_cursor)
 
@@ -136,7 +134,7 @@ class MembershipOperations:
             changed = {address: (*_without(household, membership.id), membership)}
             await self._editor.write(organizer, membership_list_id, stored, changed)
         location = f"{LISTS_PATH}/{membership_list_id}/memberships/{membership.id}"
-        return created_response(MembershipOut.of(address, membership, self._today()), location)
+        return created_response(await self._described(organizer, address, membership), location)
 
     @Operation(
         "GET",
@@ -151,7 +149,7 @@ class MembershipOperations:
     async def read(self, organizer: str, membership_list_id: str, membership_id: str) -> MembershipOut:
         stored = await self._households.read(organizer, membership_list_id)
         address, membership = _find(stored, membership_id)
-        return MembershipOut.of(address, membership, self._today())
+        return await self._described(organizer, address, membership)
 
     @Operation(
         "PATCH",
@@ -177,7 +175,7 @@ class MembershipOperations:
             changed = {address: (*_without(stored.get(address, ()), membership_id), membership)}
             changed.setdefault(old_address, _without(stored[old_address], membership_id))
             await self._editor.write(organizer, membership_list_id, stored, changed)
-        return MembershipOut.of(address, membership, self._today())
+        return await self._described(organizer, address, membership)
 
     @Operation(
         "DELETE",
@@ -196,6 +194,9 @@ class MembershipOperations:
             changed = {address: _without(stored[address], membership_id)}
             await self._editor.write(organizer, membership_list_id, stored, changed)
 
+    async def _described(self, organizer: str, address: str, membership: Membership) -> MembershipOut:
+        return MembershipOut.of(address, membership, await self._editor.days.today(organizer))
+
     async def _sorted_entries(self, organizer: str, list_id: str, search: str = "") -> list[_Entry]:
         await self._editor.load(organizer, list_id)
         words = fold_name(search).split()
@@ -207,9 +208,6 @@ class MembershipOperations:
                     if all(word in text for word in words):
                         entries.append(_Entry(text, address, membership))
         return sorted(entries, key=lambda entry: entry.sort_key)
-
-    def _today(self) -> date:
-        return local_day(self._clock.now_ms(), "UTC")
 
 
 def _find(households: Mapping[str, Household], membership_id: str) -> tuple[str, Membership]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.store import Membership, MembershipList, MembershipStore
 from veltrix.features.privacy.export_schemas import PersonRecord
 from veltrix.formats.formatting.formats import local_day
@@ -14,7 +15,8 @@ class MembershipRecords:
 
     kinds = ("memberships",)
 
-    def __init__(self, store: MembershipStore, files: TemporaryFiles) -> None:
+    def __init__(self, store: MembershipStore, files: TemporaryFiles, days: ListDays) -> None:
+        self._days = days
         self._store = store
         self._files = files
 
@@ -22,7 +24,9 @@ class MembershipRecords:
         records = []
         for membership_list in await self._store.lists(organizer):
             household = await self._store.households.get_by_hash(organizer, membership_list.id, address)
-            records += [_record(membership_list, membership) for membership in household or ()]
+            if household:
+                time_zone = await self._days.time_zone(organizer)
+                records += [_record(membership_list, membership, time_zone) for membership in household]
         return records
 
     async def erase(self, organizer: str, address: str) -> None:
@@ -32,12 +36,12 @@ class MembershipRecords:
             await self._store.households.remove_by_hash(organizer, membership_list.id, address)
 
 
-def _record(membership_list: MembershipList, membership: Membership) -> PersonRecord:
+def _record(membership_list: MembershipList, membership: Membership, time_zone: str) -> PersonRecord:
     details = {"list": membership_list.id}
     last_day = membership.last_day
     if membership.ended_ms:
         details["ended_at"] = format_timestamp(membership.ended_ms)
-        ended_on = local_day(membership.ended_ms, "UTC")
+        ended_on = local_day(membership.ended_ms, time_zone)
         last_day = min(last_day or ended_on, ended_on)
     return PersonRecord(
         "membership",

@@ -28,15 +28,13 @@ class MembershipListIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class MembershipListOut(msgspec.Struct):
-    """A membership list, such as a club's. It is unrelated to the members of your team.
-
-    `current` is the number of memberships that are valid today (UTC), without those by `domains`.
-    """
+    """A membership list, such as a club's. It is unrelated to the members of your team."""
 
     id: str
     name: str
     domains: list[str]
     current: int
+    time_zone: str
 
 
 class MembershipListPage(msgspec.Struct):
@@ -64,7 +62,7 @@ class MembershipChange(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class MembershipOut(msgspec.Struct):
-    """A membership. It is `current` if it is not `ended`, and its `last_day` (UTC) has not passed."""
+    """A person's entry in a membership list."""
 
     id: str
     email: str

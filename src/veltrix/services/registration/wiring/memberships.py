@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.editing import ListEditor
 from veltrix.features.memberships.import_operations import MembershipImportOperations
 from veltrix.features.memberships.list_operations import MembershipListOperations
@@ -12,7 +13,8 @@ from veltrix.services.registration.wiring.foundation import Foundation
 
 
 def membership_handlers(base: Foundation, features: Features) -> list[object]:
-    editor = ListEditor(base.stores.memberships, base.stores.locks)
+    days = ListDays(base.ports.queries, base.ports.clock)
+    editor = ListEditor(base.stores.memberships, base.stores.locks, days)
     usage = ListUsage(base.ports.queries, base.stores.series)
     return [
         MembershipListOperations(editor, usage, base.submitter.gateway, base.ports.clock),

@@ -7,6 +7,7 @@ from typing import Any
 from veltrix.features.answer_files.personal_data import AnswerFileData
 from veltrix.features.invitations.personal_data import InvitationData
 from veltrix.features.invoices.personal_data import InvoiceData
+from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.personal_data import MembershipRecords
 from veltrix.features.payments.personal_data import (
     BankAccountData,
@@ -47,7 +48,8 @@ def erasure_operations(base: Foundation, features: Features) -> ErasureOperation
 
 def person_record_stores(base: Foundation, features: Features) -> list[PersonRecordStore]:
     """The stores of records about a person that belong to no order."""
-    return [MembershipRecords(base.stores.memberships, features.jobs.files)]
+    days = ListDays(base.ports.queries, base.ports.clock)
+    return [MembershipRecords(base.stores.memberships, features.jobs.files, days)]
 
 
 def person_records(base: Foundation, features: Features) -> PersonRecords:

@@ -4,9 +4,13 @@ from html import unescape
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.memberships.lists import Club
+from tests.support.memberships.buying import ADA, CLUB, club_event, create_club, prove
+from tests.support.memberships.lists import Club, json_of
+from tests.support.platform import order_body
+from veltrix.domain import limits
 from veltrix.ports.members import Role
 
 
@@ -86,3 +90,42 @@ async def test_a_viewer_only_reads_and_a_limited_team_member_sees_no_lists(conso
     assert "/console/memberships" not in await limited.open("/console/people")
     assert "ada@" not in await limited.open(f"/console/memberships/{club.id}")
     assert limited.page.status_code == 403
+
+
+async def test_a_limited_team_member_does_not_learn_that_a_buyer_is_a_member(console):
+    platform, sign_in = console
+    await create_club(platform, ADA)
+    event = await platform.open_event(**club_event())
+    json_of(await platform.register(event, order_body()))
+    await prove(platform, event)
+    limited = await sign_in(Role.MANAGER, events=(event,))
+    page = await limited.open(f"/console/people/person?email={ADA}")
+    assert ADA in page and "Club members" not in page and "membership" not in page.lower()
+
+
+async def test_the_refused_deletion_of_a_list_names_the_event_that_requires_it(console):
+    platform, sign_in = console
+    await create_club(platform)
+    await platform.open_event(title="Regatta", **club_event())
+    owner = await sign_in()
+    await owner.open(f"/console/memberships/{CLUB}")
+    await owner.send({})
+    page = await owner.send({})
+    assert owner.page.status_code == 422 and "“Regatta”" in page
+
+
+async def test_today_is_the_day_in_the_time_zone_of_the_events(console):
+    platform, sign_in = console
+    await platform.open_event(time_zone="America/Los_Angeles")
+    club = await Club.create(platform.organizer)
+    await club.add("ada@example.org", "Ada", last_day="2027-01-13")
+    wall_clock.advance(limits.DAY_MS - platform.clock.now_ms() % limits.DAY_MS)  # 16:00 in Los Angeles
+    await club.change(await club.add("otto@example.org", "Otto"), ended=True)
+
+    assert await club.current_names() == ["Ada"]
+    assert json_of(await platform.organizer.get(club.path))["current"] == 1
+    report = json_of(await club.send_file("preview", "Name,Mail,Until\nBo,bo@example.org,2027-01-13"))
+    assert (report["expired"], report["missing"]["count"]) == (0, 1)
+    owner = await sign_in()
+    for path in (f"/console/memberships/{club.id}", "/console/people/person?email=otto@example.org"):
+        assert "Ended 13 January" in words_of(await owner.open(path))
