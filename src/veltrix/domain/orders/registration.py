@@ -308,13 +308,6 @@ class Registration(OrderItems, Struct):
             return self.payment.bought_ms
         return self.decided_ms
 
-    @property
-    def has_fixed_address(self) -> bool:
-        """Whether only the organizer may change the contact's address."""
-        if self.memberships is not UNSET:
-            return True
-        return bool(self.approved) or self.status is RegistrationStatus.ENTERED
-
     def proven_ticket_types(self) -> list[str]:
         """Return the type of each ticket if the contact ordered as a member, and otherwise nothing."""
         return [ticket.ticket_type for ticket in self.tickets()] if self.memberships else []

@@ -15,11 +15,19 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec import UNSET
 
 from veltrix.domain.commands import Move, Register
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.pricing import first_step
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy
 from veltrix.domain.rules.context import Context, refused
+
+
+def is_members_order(spec: EventSpec, order: Registration) -> bool:
+    """Whether the contact has proven a membership, or has a members' ticket from the organizer."""
+    if order.memberships is not UNSET:
+        return True
+    return any(spec.membership_terms(ticket.ticket_type) for ticket in order.tickets())
 
 
 def new_order_refusal(

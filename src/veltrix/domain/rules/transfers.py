@@ -49,6 +49,7 @@ from veltrix.domain.rules.lookup import (
     next_version,
     tickets_with,
 )
+from veltrix.domain.rules.memberships import is_members_order
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
@@ -137,6 +138,12 @@ def may_transfer(spec: EventSpec, registration: Registration, ticket_number: int
     is_personal = spec.needs_approval or spec.needs_approval_for(type_keys) or is_for_members
     is_allowed = spec.passing_on or is_gift_pass(spec, registration)
     return is_allowed and registration.status not in UNDECIDED and not is_personal
+
+
+def has_fixed_address(spec: EventSpec, registration: Registration) -> bool:
+    """Return whether only the organizer may change the contact's address."""
+    is_selected = bool(registration.approved) or registration.status is RegistrationStatus.ENTERED
+    return is_selected or is_members_order(spec, registration)
 
 
 def _transfer_fact(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
@@ -329,6 +336,8 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
     registration = find(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
+    if context.by_registrant and is_members_order(context.event.spec, registration):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a member's order stays with the member's address")
     if not body.follows:
         if context.envelope.ticket_number is not None:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
@@ -336,8 +345,6 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an approval is for the address that applied")
         if context.by_registrant and registration.status is RegistrationStatus.ENTERED:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an entry is for the address that confirmed it")
-        if context.by_registrant and registration.memberships is not UNSET:
-            return refused(Refusal.ORGANIZER_MUST_CHANGE, "a member's order is for the proven address")
         if body.person != registration.person and (
             refusal := person_limit_refusal(context, body.person, len(context.tickets_of(registration)))
         ):

@@ -26,8 +26,6 @@ class ListUsage:
             if list_id in view.event.spec.membership_lists:
                 return view.event.spec.title
         for series in await self._series.list_recent(organizer):
-            template = series.value.template
-            required = [ticket_type.get("membership") for ticket_type in template["categories"]]
-            if any(membership and membership["list"] == list_id for membership in required):
-                return Text(**template_title(template))
+            if list_id in series.value.membership_lists().values():
+                return Text(**template_title(series.value.template))
         return None

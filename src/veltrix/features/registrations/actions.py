@@ -16,7 +16,7 @@ import hmac
 from http import HTTPStatus
 
 import msgspec
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
 
 from veltrix.domain.commands import (
     Cancel,
@@ -25,14 +25,12 @@ from veltrix.domain.commands import (
     ConfirmHold,
     Envelope,
     ExtendHold,
-    MemberProof,
     Move,
     ReleaseHold,
     Transfer,
     VerifyEntry,
 )
 from veltrix.domain.credentials import TICKET_LINK_PREFIX, Link
-from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.refunds import has_full_refund_offer
@@ -53,6 +51,7 @@ from veltrix.features.registrations.action_bodies import (
     TransferBody,
 )
 from veltrix.features.registrations.booked_occurrences import BookingLookup
+from veltrix.features.registrations.member_moves import MemberMoves
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.requested_files import missing_answers
@@ -190,7 +189,7 @@ class RegistrationOperations:
         presentations: PresentationStore,
         memberships: MembershipVerifier,
     ) -> None:
-        self._memberships = memberships
+        self.member_moves = MemberMoves(ports.vault, memberships)
         self._ports = ports
         self._settings = settings
         self._links = links
@@ -338,17 +337,10 @@ class RegistrationOperations:
             body.slot,
             body.together,
             body.whole_type or UNSET,
-            await self._member_proof(access, body),
+            await self.member_moves.proof(access, body),
         )
+        await self.member_moves.check_new_day(access, command)
         return await self.submit_action(request, "move", access, command, body)
-
-    async def _member_proof(self, access: RegistrationAccess, body: MoveBody) -> MemberProof | UnsetType:
-        if access.link is None or body.membership_proof is UNSET:
-            return UNSET
-        kind = ticket_kind_key(body.ticket_type, body.slot or None)
-        return await self._memberships.verify(
-            access.cached_event.event, body.membership_proof, access.registration.person, [kind]
-        )
 
     @change_operation(
         "addons",

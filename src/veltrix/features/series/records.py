@@ -173,6 +173,14 @@ class Series(msgspec.Struct):
         """The ids of the occurrences' events, and of the event that sells passes."""
         return [event for event in (*(date.event for date in self.dates), self.pass_event) if event]
 
+    def membership_lists(self) -> dict[str, str]:
+        """Return the id of the membership list that each ticket type of new dates requires, by its key."""
+        return {
+            ticket_type["key"]: ticket_type["membership"]["list"]
+            for ticket_type in self.template["categories"]
+            if ticket_type.get("membership")
+        }
+
     def ticket_name(self, key: str) -> Text | None:
         """Return a ticket type's title, or None if the type is unknown, or is the only one and needs no
         name.

@@ -25,6 +25,7 @@ from tests.support.series.date_changes import create_rebookable_series, fetch_re
 from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_series import accepted, as_staff
 from veltrix.domain import limits
+from veltrix.domain.rules.transfers import has_fixed_address
 from veltrix.domain.rules_versions import Since
 from veltrix.ports.queries import Filter
 
@@ -205,7 +206,8 @@ async def test_a_pass_for_a_members_ticket_needs_a_membership_only_when_it_is_bo
     dates = accepted(await platform.organizer.get(f"/v1/series/{series}/dates"))["items"]
     accepted(await passes.book(platform, links[0], dates[0]["event"]))
     (visit,) = await platform.ledger.registrations(Filter(dates[0]["event"]), -1, 10)
-    assert visit.has_fixed_address
+    assert has_fixed_address((await platform.ledger.event(visit.event)).event.spec, visit)
+    assert visit.memberships == {CLUB: 1}
 
 
 async def test_a_ticket_type_names_an_existing_list(platform):

@@ -4,6 +4,7 @@ from datetime import date
 
 import pytest
 
+from tests.support.imports.sheets import xlsx
 from veltrix.features.imports.parsing.reader_protocol import ReadOptions
 from veltrix.features.memberships.spreadsheet import read_sheet
 
@@ -67,3 +68,18 @@ def test_the_first_row_of_a_file_without_headings_is_a_member():
 def test_an_unclear_row_or_a_former_member_is_skipped(cells, fault):
     row, _ = rows_of(f"Name;E-mail;Until;Status\nAda;{cells}\nAlan;alan@example.org;;")
     assert (row.fault, row.last_day) == (fault, None)
+
+
+def test_a_workbook_has_dates_and_years_as_numbers():
+    table = [
+        ["Rowing club, January 2027"],
+        [],
+        ["No.", "Last name", "First name", "E-mail", "Member since", "Paid until"],
+        [7, "Müller", "Jörg", "joerg@example.org", date(1998, 3, 1), date(2027, 3, 10)],
+        [8, "Müller", "Eva", "joerg@example.org", date(2001, 5, 4), 2027],
+    ]
+    options = ReadOptions(ticket_types={}, questions=[], rows_max=100)
+    assert [(row.number, row.name, row.last_day) for row in read_sheet(xlsx(table), options).rows] == [
+        (4, "Jörg Müller", date(2027, 3, 10)),
+        (5, "Eva Müller", END_OF_YEAR),
+    ]

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
-from tests.support.conformance.batches import due_work, ledger_rows
+from tests.support.conformance.batches import due_work, ledger_rows, new_partition_owner
 from tests.support.conformance.ticketing_examples import (
     conference,
     register_command,
@@ -20,23 +20,28 @@ from tests.support.conformance.ticketing_examples import (
     ticketing_gateway,
     with_guest,
 )
-from tests.support.domain.partition import dummy_payload
+from tests.support.domain.partition import dummy_payload, make_ticket_type
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
 from veltrix.domain.commands import (
+    AdoptRules,
     Cancel,
     ChangeAnswers,
     ChangeEvent,
     ChooseAddOn,
     ExpireHold,
+    MemberProof,
     RecordPayment,
     Transfer,
 )
-from veltrix.domain.events.event import BankTransfer, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.events.event import BankTransfer, MembershipTerms, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import EventState, Person, RequiredKeys
-from veltrix.ports.ledger import DueItem
+from veltrix.domain.values import replace
+from veltrix.ports.ledger import Changes, DueItem
 from veltrix.ports.queries import Filter
 
 DAY_MS = 24 * 3_600_000
@@ -126,6 +131,30 @@ async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderT
     await register_with_addons(owner, event, "workshop", "dinner", person="anna", tickets=2)
     people = (await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))).people
     assert people == {(event, "anna"): Person(registrations=1, ticket_count=2)}
+
+
+async def test_only_active_orders_with_a_proof_count_towards_a_members_limit(
+    ledger: AdapterUnderTest[LedgerAdapter],
+):
+    owner = await new_partition_owner(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(Since.MEMBERSHIPS)))
+    for_members = make_ticket_type("std", membership=MembershipTerms("club"))
+    event = await owner.create(conference(ticket_types=(for_members,)))
+
+    async def order_as_member() -> Changes:
+        envelope = owner.register(event, "anna")
+        envelope.body = replace(envelope.body, member=MemberProof("anna", {"club": 1}))  # type: ignore[arg-type]  # a Register
+        return await owner.decide(envelope)
+
+    async def proven_ticket_types() -> tuple[str, ...]:
+        loaded = await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))
+        return loaded.people[event, "anna"].proven_ticket_types
+
+    (order,) = (await order_as_member()).registrations
+    assert await proven_ticket_types() == ("std",)
+    assert (await order_as_member()).decisions[0].refusal is Refusal.TICKETS_PER_MEMBER
+    await owner.decide(owner.envelope(Cancel(order.id), event))
+    assert await proven_ticket_types() == ()
 
 
 async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(

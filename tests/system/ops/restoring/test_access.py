@@ -129,3 +129,19 @@ async def test_a_backup_and_an_earlier_time_are_compared_with_the_replicas_end(t
         assert (await machine.run(*restore))[0] == 0
         await machine.start()
         assert await working(grants) == {"session"}
+
+
+async def test_a_restore_repeats_the_later_endings_of_memberships(platform, tmp_path):
+    site = Site(platform.public, await platform.key())
+    kinds = (access_kinds.current_membership, access_kinds.membership_domain, access_kinds.membership_list)
+    grants = {kind.__name__: await kind(site) for kind in kinds}
+    kept = await access_kinds.current_membership(site)
+    assert (await platform.run("backup", str(tmp_path / "backups")))[0] == 0
+    for grant in grants.values():
+        await grant.take_away()
+    old = await move_away(platform)
+    backup = next((tmp_path / "backups").iterdir())
+    code, out = await platform.run("restore", "--from", str(backup), "--later-data", str(old))
+    assert (code, "1 membership(s)" in out) == (0, True), out
+    await platform.start()
+    assert await working(grants | {"kept": kept}) == {"kept"}

@@ -27,6 +27,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
+from veltrix.domain.rules.memberships import is_members_order
 from veltrix.domain.statement import order_statement
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
@@ -189,7 +190,7 @@ class EmailSync:
             return True
         corrected = [] if latest is None else [latest]
         for other in await self._related.contacts_of(after):
-            if not context.key.can_access_event(other.registration.event):
+            if not await self._may_correct(context, other):
                 continue
             (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.payload])
             if person is None:
@@ -206,6 +207,16 @@ class EmailSync:
         dedup_key = f"{source.registration.id} address {source.holder}"
         await self._mail_links(context.organizer, dedup_key, corrected, source, current_person)
         return True
+
+    async def _may_correct(self, context: _Context, buyer: BuyerContact) -> bool:
+        """Whether the requester may correct this registration. A buyer cannot pass on a members' ticket."""
+        registration = buyer.registration
+        if not context.key.can_access_event(registration.event):
+            return False
+        if not (context.params.by_registrant and buyer.is_holder):
+            return True
+        event = (await self._event_cache.latest(registration.event)).event
+        return not is_members_order(event.spec, registration)
 
     async def _mail_links(
         self,

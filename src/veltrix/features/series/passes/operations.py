@@ -165,6 +165,7 @@ class PassOperations:
             Refusal.WINDOW_NOT_OPEN_YET,
             Refusal.WINDOW_OVER,
             Refusal.ACCESS_CODE_REQUIRED,
+            Refusal.MEMBERSHIP_REQUIRED,
             Refusal.UNKNOWN_TICKET_TYPE,
             Refusal.TICKET_TYPE_NOT_ON_SALE,
             Refusal.SLOT_NOT_OFFERED,

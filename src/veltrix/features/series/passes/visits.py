@@ -244,6 +244,8 @@ class PassVisits:
         )
         visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice
         envelope = await self._build_envelope(visit_id, visit, visit_pass, occurrence)
+        if request.actor is not Actor.ORGANIZER:
+            await self._require_covered_list(visit_pass, event)
         # Fail before deducting the visit if the event's business rules are too old for this command.
         await self._submitter.gateway.require_rules_for(occurrence.partition, envelope.body)
         record = self.records.new(
@@ -257,6 +259,25 @@ class PassVisits:
         )
         (added,) = await self.records.add(record)
         return record if added else await self.records.get(event.organizer, visit_id) or record
+
+    async def _require_covered_list(self, visit_pass: Registration, occurrence: Event) -> None:
+        """Raise `Problem` if this date requires a membership list that neither the pass nor the series does.
+
+        A visit checks no list, so a pass for everybody would otherwise book a date for members only.
+        """
+        if not occurrence.spec.membership_lists or occurrence.spec.series is None:
+            return
+        sale = (await self._event_cache.find(visit_pass.event)).event.spec
+        type_key = pass_terms_of(sale, visit_pass)[0].visit_ticket_type
+        required = occurrence.spec.membership_terms(type_key)
+        if required is None:
+            return
+        pass_requirements = [sale.membership_terms(ticket.ticket_type) for ticket in visit_pass.tickets()]
+        if any(terms and terms.list_id == required.list_id for terms in pass_requirements):
+            return
+        series = await self._series.get_cached(occurrence.organizer, occurrence.spec.series.id)
+        if series is None or series.membership_lists().get(type_key) != required.list_id:
+            raise Problem(Refusal.MEMBERSHIP_REQUIRED.value)
 
     async def recover(
         self, organizer: str, visit_pass: Registration, tickets: Mapping[str, Registration]

@@ -24,6 +24,7 @@ from veltrix.domain.orders.registration import (
     ACTIVE,
     Registration,
 )
+from veltrix.domain.rules.memberships import is_members_order
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import may_enter
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
@@ -271,15 +272,18 @@ class Rebookings:
     ) -> dict[str, int] | UnsetType:
         """Count the buyer's memberships in the lists that the tickets require at the target.
 
-        Return UNSET if they require none, or if the old date was moved or cancelled.
+        Return UNSET if they require none, or if the old date required the same and was moved or cancelled.
         """
         type_keys = [ticket.ticket_type for ticket in order.tickets()]
-        if not any(target.spec.membership_terms(key) for key in type_keys):
+        new_lists = _required_lists(target.spec, type_keys)
+        old_lists = _required_lists(source.spec, type_keys)
+        if not new_lists:
             return UNSET
-        if source.status is EventStatus.CANCELLED or _has_moved_since(source, bought_ms(order)):
+        is_forced = source.status is EventStatus.CANCELLED or _has_moved_since(source, bought_ms(order))
+        if is_forced and new_lists <= old_lists:
             return UNSET
         # Anybody can order an ordinary ticket under a member's address, so that address proves nothing.
-        is_proven = order.memberships is not UNSET or any(map(source.spec.membership_terms, type_keys))
+        is_proven = is_members_order(source.spec, order)
         return await self._memberships.memberships(target, email if is_proven else "", type_keys)
 
     async def _is_registered(self, event_id: str, email: str) -> bool:
@@ -469,6 +473,10 @@ def _may_rebook(
         return False
     deadline_ms = event.spec.planned_start_ms() - series.changeable_until * 3_600_000  # it is in hours
     return event.spec.schedule_time_ms(now_ms) < deadline_ms
+
+
+def _required_lists(spec: EventSpec, type_keys: list[str]) -> set[str]:
+    return {terms.list_id for terms in map(spec.membership_terms, type_keys) if terms is not None}
 
 
 def _has_moved_since(event: Event, since_ms: int) -> bool:

@@ -21,6 +21,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.holder_versions import version_after
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules.transfers import has_fixed_address
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.registrations.access import RegistrationAccess
@@ -334,7 +335,7 @@ class EmailChangeOperations:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
-        if registration.has_fixed_address and access.ticket_number is None:
+        if has_fixed_address(event.spec, registration) and access.ticket_number is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         person = await self._person(registration, access.ticket_number)
         wait_s = self._rate_limits.take(

@@ -22,6 +22,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.orders.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Ticket
+from veltrix.domain.rules.transfers import has_fixed_address
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import addons_without_slot, as_scheduled, party_schedule
 from veltrix.domain.statement import holder_statement
@@ -369,7 +370,9 @@ class RegistrationRenderer:
             )
         registration, action = access.registration, lenient_query(request.scope).get("done", "")
         is_contact = access.ticket_number is None
-        may_change_address = view.may_change and not (registration.has_fixed_address and is_contact)
+        may_change_address = view.may_change and not (
+            is_contact and has_fixed_address(event.spec, registration)
+        )
         return {
             **sections,
             **await self._private_values(request, access, name, fmt),

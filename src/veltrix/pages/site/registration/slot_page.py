@@ -198,6 +198,8 @@ class SlotChoicePages:
         values, access = await self._pages.read_registration_form(request)
         try:
             command = _build_command(access, values)
+            if isinstance(command, Move):
+                await self._registrations.member_moves.check_new_day(access, command)
             content = repr(sorted(values.items()))
             return await self._questions.submit(request, access, "slots", values, command, content)
         except Problem as problem:
