@@ -370,9 +370,8 @@ class RegistrationRenderer:
             )
         registration, action = access.registration, lenient_query(request.scope).get("done", "")
         is_contact = access.ticket_number is None
-        may_change_address = view.may_change and not (
-            is_contact and has_fixed_address(event.spec, registration)
-        )
+        is_address_fixed = is_contact and has_fixed_address(event.spec, registration)
+        may_change_address = view.may_change and not is_address_fixed
         return {
             **sections,
             **await self._private_values(request, access, name, fmt),
