@@ -144,6 +144,14 @@ async def registrations(walk):
     await walk("erasePersonEverywhere", {"email": "di@example.org"}, {"email": "bo@example.org"})
 
 
+async def consents(walk):
+    questions = [{"key": key, "label": key, "kind": "permission"} for key in ("photos", "news")]
+    event = await walk.platform.open_event(form={"questions": questions})
+    placed = await walk.platform.register(event, order_body("Ada", answers={"photos": True, "news": True}))
+    consent = {"email": "ada@example.org", "registration": placed.json()["registration"]["id"]}
+    await walk("withdrawConsent", consent | {"key": "photos"}, consent | {"key": "news"})
+
+
 async def applications(walk):
     walk.params["event"] = await walk.platform.open_event(needs_approval=True)
     await walk.register("Fay")
@@ -403,7 +411,7 @@ async def legal_texts(walk):
 async def name_expiry(walk):
     await walk("countExpiredNames")
     await walk("setNameExpiry")
-    await walk.read("getNameExpiry")
+    await walk.read("getNameExpiry", "listExpiringPeople")
 
 
 async def online_payments(walk):
@@ -449,7 +457,7 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, name_expiry, online_payments,
-    memberships, membership_proofs, event_parts, answer_files, invitations, draws, reserved_seats,
+    consents, memberships, membership_proofs, event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
 """The scenarios that cover the mutating operations."""
 

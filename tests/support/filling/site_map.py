@@ -32,6 +32,7 @@ NOT_LINKED = {
     "/console/finances/unaccounted": "needs a payment that a restored backup lacks",
     "/console/legal": "a draft leads there while something about the seller is missing",
     "/console/name-expiry/counts/{job}": "the form that counts expired names leads there",
+    "/console/name-expiry/people": "needs people whose erasure is announced; test_expiry.py opens it",
     "/console/payment-account/check": "needs an account at a provider; test_money_pages.py opens it",
     "/console/payment-account/check/file": "needs a checked account at a provider",
     "/console/people/erasures/{job}": "an erasure leads there; test_all_people.py opens it",

@@ -37,6 +37,7 @@ SKIPPED_OPERATIONS = {
         "removeMembership uploadMemberships importMemberships"
     ),
     "submit what `erasePerson` does, for each event": "erasePersonEverywhere",
+    "submit what the spread of a withdrawn consent does": "withdrawConsent",
     "delete what has no orders": "deleteEvent deleteSeries",
     "grant or revoke access": (
         "createKey revokeKey createDoorLink removeDoor changeMember removeMember revokeInvitation "

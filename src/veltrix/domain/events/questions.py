@@ -16,8 +16,8 @@ from veltrix.domain.values import replace
 
 class QuestionKind(StrEnum):
     """The type of an answer. `boolean`: a checkbox, which must be ticked if it is required. `yes_no`: either
-    answer counts. `consent`: rules that somebody accepts. `permission`: a revocable opt-in, such as for
-    photos; it is never required. `file`: a PDF or a photo."""
+    answer counts. `consent`: rules that somebody accepts; unless it is required, it is revocable.
+    `permission`: a revocable opt-in, such as for photos; it is never required. `file`: a PDF or a photo."""
 
     TEXT = "text"
     CHOICE = "choice"
@@ -103,6 +103,11 @@ class Question(Struct, frozen=True):
         return {self.wording(language) for language in languages}
 
     @property
+    def is_permission(self) -> bool:
+        """Whether a tick is a voluntary consent, which can be withdrawn at any time."""
+        return self.kind in (QuestionKind.PERMISSION, QuestionKind.CONSENT) and not self.required
+
+    @property
     def is_for_children(self) -> bool:
         """Whether the age limit implies a minor, who is unlikely to be the buyer."""
         return self.max_age is not None and self.max_age < limits.ADULT_MIN_AGE
@@ -131,7 +136,7 @@ class Form(Struct, frozen=True):
 
     @property
     def permissions(self) -> list[Question]:
-        return [question for question in self.questions if question.kind is QuestionKind.PERMISSION]
+        return [question for question in self.questions if question.is_permission]
 
     @property
     def donor_keys(self) -> set[str]:

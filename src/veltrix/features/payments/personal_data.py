@@ -271,6 +271,7 @@ def _payments(event_data: SubjectEventData) -> Iterator[KeptPayment]:
                 payment_or_refund.source,
                 payment_or_refund.reference,
                 recorded_at,
+                registration.event,
             )
 
 

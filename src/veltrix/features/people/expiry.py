@@ -21,9 +21,10 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import PaymentRecord
 from veltrix.features.people.erasure import OrganizationErasure
-from veltrix.features.people.expiry_records import ExpiryEntry, ExpiryStore, NameExpiry
-from veltrix.features.people.expiry_survey import Candidate, ExpirySurvey, cutoff_ms
+from veltrix.features.people.expiry_records import ErasedBatch, ExpiryEntry, ExpiryStore, NameExpiry
+from veltrix.features.people.expiry_survey import ExpirySurvey, cutoff_ms, named_people
 from veltrix.features.people.lookup import PersonLookup
+from veltrix.features.people.schemas import ExpiringPerson, event_brief
 from veltrix.features.privacy.payload_index import PayloadIndex
 from veltrix.features.privacy.person_records import address_hash
 from veltrix.foundation.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
@@ -104,6 +105,22 @@ class NameExpiryWork:
             key = ApiKey(_EXPIRY_JOB, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=now_ms)
             await self._jobs.start(key, self.job_kind, params, dedup_key=repr(params), due_ms=now_ms)
 
+    async def announced_person(
+        self, organizer: str, entry: ExpiryEntry, language: str
+    ) -> ExpiringPerson | None:
+        """Read an announced person from their order. Return None if it no longer names them."""
+        order = await self._ports.queries.registration(entry.registration)
+        if order is None:
+            return None
+        (people,) = await named_people(self._ports.vault, [order])
+        for person in people:
+            if self._address(organizer, person.email) == entry.address:
+                event = (await self._lookup.event_cache.find(order.event)).event
+                return ExpiringPerson(
+                    person.name, person.email or None, order.id, event_brief(event, language)
+                )
+        return None
+
     async def _log_time_ms(self, organizer: str) -> int:
         """Return the current log time, or 0 if the organizer has no event through which to ask."""
         for view in await self._ports.queries.events(EventQuery(organizer, order=EventOrder.ID), "", 1):
@@ -145,12 +162,14 @@ class NameExpiryWork:
         else:
             await self._read_events(context, survey, ends_after_ms=None)
         await _spare_for_records(survey)
-        announced = [ExpiryEntry(each.registration, self._address(survey, each)) for each in survey.expired()]
+        announced = [
+            ExpiryEntry(each.registration, self._address(organizer, each.email)) for each in survey.expired()
+        ]
         noted = survey.sparing_orders | {candidate.registration for candidate in survey.candidates.values()}
         noted -= {entry.registration for entry in announced}
         batch = self._ports.entropy.token(8).hex()
         await self._store.add_entries(organizer, batch, announced + [ExpiryEntry(each) for each in noted])
-        surveyed = NameExpiry(setting.months, batch, now_ms, len(announced))
+        surveyed = NameExpiry(setting.months, batch, now_ms, len(announced), setting.last_batch)
         is_saved = await self._store.settings.change(record, surveyed) is not None
         await self._store.remove_entries(organizer, setting.batch if is_saved else batch)
 
@@ -169,7 +188,8 @@ class NameExpiryWork:
         while record := await self._unchanged_setting(context):
             setting = record.value
             if job.done >= setting.announced:
-                await self._store.settings.change(record, replace(setting, announced=0))
+                erased = ErasedBatch(self._ports.clock.now_ms(), job.counts.get("done", 0))
+                await self._store.settings.change(record, replace(setting, announced=0, last_batch=erased))
                 break
             if context.stopping:
                 return Step.CONTINUE
@@ -190,7 +210,9 @@ class NameExpiryWork:
         Only the events that were checked are erased, so a simultaneous order for another one is safe.
         """
         await survey.add_order(entry.registration)
-        announced = (each for each in survey.expired() if self._address(survey, each) == entry.address)
+        announced = (
+            each for each in survey.expired() if self._address(survey.organizer, each.email) == entry.address
+        )
         candidate = next(announced, None)
         if candidate is None:
             return False
@@ -207,8 +229,8 @@ class NameExpiryWork:
     def _new_survey(self, context: AnyJobContext, cutoff_ms: int) -> ExpirySurvey:
         return ExpirySurvey(self._lookup, self._payments, context.organizer, cutoff_ms, context.throttle)
 
-    def _address(self, survey: ExpirySurvey, candidate: Candidate) -> str:
-        return candidate.email and address_hash(self._signer, survey.organizer, candidate.email)
+    def _address(self, organizer: str, email: str) -> str:
+        return email and address_hash(self._signer, organizer, email)
 
 
 async def _spare_for_records(survey: ExpirySurvey) -> None:

@@ -12,11 +12,14 @@ from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.people.expiry import CountParams, NameExpiryWork
 from veltrix.features.people.expiry_records import ExpiryStore
+from veltrix.features.people.schemas import ExpiringPersonPage
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.schemas.registration_responses import format_timestamp
-from veltrix.foundation.web.operations import ORGANIZER, Operation
+from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.foundation.web.operations import CURSOR, LIMIT, ORGANIZER, Operation
 from veltrix.foundation.web.requests import Created, HttpRequest
+from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
 
 NAME_EXPIRY_PATH: Final = "/v1/name-expiry"
@@ -29,12 +32,20 @@ class NameExpiryIn(msgspec.Struct, forbid_unknown_fields=True):
     months: _Months | None
 
 
+class ErasedBatchOut(msgspec.Struct):
+    """A batch that has been erased."""
+
+    erased_at: str
+    people: int
+
+
 class NameExpiryOut(msgspec.Struct):
-    """When people are erased, and the next batch."""
+    """When people are erased, with the next batch and the last one."""
 
     months: int | None
     announced: int = 0
     erases_at: str | None = None
+    last_batch: ErasedBatchOut | None = None
 
 
 class NameCountIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -67,7 +78,39 @@ class NameExpiryOperations:
             return NameExpiryOut(None)
         setting = record.value
         erases_at = format_timestamp(setting.erases_ms) if setting.announced else None
-        return NameExpiryOut(setting.months, setting.announced, erases_at)
+        last_batch = None
+        if erased := setting.last_batch:
+            last_batch = ErasedBatchOut(format_timestamp(erased.finished_ms), erased.people)
+        return NameExpiryOut(setting.months, setting.announced, erases_at, last_batch)
+
+    @Operation(
+        "GET",
+        f"{NAME_EXPIRY_PATH}/people",
+        "listExpiringPeople",
+        "List the people whom the next batch erases",
+        ORGANIZER,
+        "Leaves out those who were erased meanwhile. Everybody is checked again before the erasure, so "
+        "somebody who has ordered since the announcement is listed, but stays.",
+        scope=Scope.READ,
+        query=(CURSOR, LIMIT),
+        returns="A page",
+        problems=("bad_cursor",),
+    )
+    async def list_people(self, request: HttpRequest, organizer: str, query: Query) -> ExpiringPersonPage:
+        start = parse_cursor(query, "expiring", organizer, int) or 0
+        end = start + page_size(query)
+        page = ExpiringPersonPage([])
+        record = await self._store.find(organizer)
+        if record is None:
+            return page
+        setting = record.value
+        for index in range(start, min(end, setting.announced)):
+            entry = await self._store.entry(organizer, setting.batch, index)
+            if entry and (person := await self._work.announced_person(organizer, entry, request.language)):
+                page.items.append(person)
+        if end < setting.announced:
+            page.next_cursor = encode_cursor("expiring", organizer, end)
+        return page
 
     @Operation(
         "PUT",

@@ -15,6 +15,11 @@ from veltrix.ports.registration import Ports
 _ENTRIES_PER_PART: Final = 500
 
 
+class ErasedBatch(msgspec.Struct):
+    finished_ms: int
+    people: int
+
+
 class NameExpiry(msgspec.Struct):
     """The setting with its progress. All times are log time."""
 
@@ -24,6 +29,7 @@ class NameExpiry(msgspec.Struct):
     surveyed_ms: int = 0
     announced: int = 0
     """How many of the first entries are people who wait for their erasure."""
+    last_batch: ErasedBatch | None = None
 
     @property
     def erases_ms(self) -> int:
@@ -49,8 +55,12 @@ class ExpiryStore:
 
     async def start_over(self, organizer: str, months: int) -> None:
         """Store the setting without a survey, which withdraws the announced batch."""
-        setting = NameExpiry(months, self._entropy.token(8).hex())
-        await self.settings.update(organizer, organizer, lambda _: setting, self._clock.now_ms())
+        batch = self._entropy.token(8).hex()
+
+        def restarted(stored: NameExpiry | None) -> NameExpiry:
+            return NameExpiry(months, batch, last_batch=stored.last_batch if stored else None)
+
+        await self.settings.update(organizer, organizer, restarted, self._clock.now_ms())
 
     async def entry(self, organizer: str, batch: str, index: int) -> ExpiryEntry | None:
         number, position = divmod(index, _ENTRIES_PER_PART)

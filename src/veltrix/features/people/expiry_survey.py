@@ -45,6 +45,7 @@ class NamedPerson(NamedTuple):
 
     email: str
     """The canonical address. It is empty for a buyer who gave only a name."""
+    name: str
     is_buyer: bool
     wants_news: bool = False
 
@@ -78,9 +79,12 @@ async def named_people(vault: Vault, orders: Sequence[Registration]) -> list[lis
             if person.email or (person.name and person is data.person):
                 is_buyer = any(person is buyer for buyer in buyers)
                 wants_news = person.answers.get(NEWS_QUESTION) is True
-                people.append(NamedPerson(_canonical(person.email), is_buyer, wants_news))
-            emails = [attendee.email for attendee in person.attendees if attendee and attendee.email]
-            people += [NamedPerson(_canonical(email), is_buyer=False) for email in emails]
+                people.append(NamedPerson(_canonical(person.email), person.name, is_buyer, wants_news))
+            people += [
+                NamedPerson(_canonical(attendee.email), attendee.name, is_buyer=False)
+                for attendee in person.attendees
+                if attendee and attendee.email
+            ]
         result.append(people)
     return result
 

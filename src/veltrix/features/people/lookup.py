@@ -7,19 +7,18 @@ person's own orders.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.events.text import Text
 from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.passes import valid_until_ms, visits_left
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.features.invitations.store import InvitationStore
+from veltrix.features.people.own_consents import own_consents
 from veltrix.features.people.schemas import (
-    PersonConsent,
     PersonOrder,
     PersonProfile,
     PersonRole,
@@ -30,11 +29,9 @@ from veltrix.features.privacy.address_search import AddressSearch
 from veltrix.features.privacy.data_subject import SubjectEventData, find_event_data
 from veltrix.features.privacy.person_records import PersonRecords
 from veltrix.features.registrations.attendee_lookup import Match, email_matcher, holder_of
-from veltrix.features.registrations.consents import agreed_label
-from veltrix.formats.encoding.encryption import Consent
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
-from veltrix.foundation.schemas.registration_responses import Price, format_timestamp
+from veltrix.foundation.schemas.registration_responses import Price
 from veltrix.ports.access import ApiKey
 from veltrix.ports.event_query import EventOrder
 from veltrix.ports.paging import hash_key_pages
@@ -95,7 +92,8 @@ class PersonLookup:
             parts.sort(key=lambda part: part.registration.arrival, reverse=True)
             person.orders += [self._order(data, part, language) for part in parts]
             for match in matches:
-                person.consents += _consents(cached_event.event, match, email, language)
+                consents = own_consents(cached_event.event, match, email, language)
+                person.consents += [consent.shown for consent in consents]
             await asyncio.sleep(0)
         for event_id in found.invitations:
             person.invitations.append(event_brief((await self.event_cache.find(event_id)).event, language))
@@ -168,31 +166,3 @@ def _is_upcoming(event: Event, registration: Registration, now_ms: int) -> bool:
     if spec.sells_passes:
         return visits_left(spec, registration) > 0 and now_ms < valid_until_ms(spec, registration)
     return not spec.has_ended(now_ms)
-
-
-def _consent_text(consent: Consent, label: Text | None, language: str) -> str:
-    """Return the label that the person saw. `label` is the question's present one, unless it was removed."""
-    if label is None:
-        return agreed_label(consent.text, ()) or consent.key
-    return agreed_label(consent.text, label.values.values()) or label.best(language)
-
-
-def _consents(event: Event, match: Match, email: str, language: str) -> Iterator[PersonConsent]:
-    """Yield the person's consents in a registration, and none of another attendee."""
-    registration, contact = match.registration, match.decrypted.person
-    is_person = email_matcher(email)
-    labels = {question.key: question.label for question in event.spec.form.questions}
-    # In the contact's data, the key of a ticket's consent ends with the ticket's position.
-    number_at = {str(position): number for position, number in enumerate(registration.item_numbers(), 1)}
-    for author in filter(None, (contact, *match.decrypted.tickets.values())):
-        for consent in author.consents:
-            question, _, position = consent.key.partition(".")
-            if author is contact and position in number_at:
-                number = number_at[position]
-                is_own = number in match.ticket_numbers and number not in match.decrypted.tickets
-            else:
-                is_own = is_person(author.email)
-            if is_own:
-                time = consent.time or format_timestamp(registration.decided_ms)
-                text = _consent_text(consent, labels.get(question), language)
-                yield PersonConsent(registration.id, consent.key, text, time, consent.withdrawn)

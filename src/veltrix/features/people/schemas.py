@@ -47,6 +47,22 @@ class PersonPage(msgspec.Struct):
     next_cursor: str | None = None
 
 
+class ExpiringPerson(msgspec.Struct):
+    """Somebody whose erasure is announced, with one of their orders."""
+
+    name: str
+    email: str | None
+    registration: str
+    event: EventBrief
+
+
+class ExpiringPersonPage(msgspec.Struct):
+    """A page of the announced people."""
+
+    items: list[ExpiringPerson]
+    next_cursor: str | None = None
+
+
 class PersonRole(StrEnum):
     """Whether the person has the order, has a ticket in somebody else's order, or has transferred it."""
 

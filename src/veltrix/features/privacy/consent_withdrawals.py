@@ -9,21 +9,25 @@ order under any address.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from veltrix.domain.facts import CONSENT_WITHDRAWN, FactKind, NumberedFact
 from veltrix.domain.values import replace
 from veltrix.features.privacy.address_search import AddressSearch
 from veltrix.features.privacy.news_consents import NewsConsents
 from veltrix.features.registrations.attendee_lookup import Match
-from veltrix.features.registrations.consents import PersonalConsent, personal_consents, withdraw_consent
+from veltrix.features.registrations.consents import (
+    PersonalConsent,
+    add_unrecorded_consents,
+    personal_consents,
+    withdraw_consent,
+)
 from veltrix.formats.encoding.encryption import Person
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_responses import format_timestamp
-from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
-from veltrix.ports.paging import read_pages
+from veltrix.ports.event_query import EventOrder
+from veltrix.ports.paging import hash_key_pages
 
 
 class ConsentWithdrawals:
@@ -48,11 +52,8 @@ class ConsentWithdrawals:
                 await self._withdraw_in(match, withdrawals)
 
     async def _orders_of(self, organizer: str, email: str) -> list[Match]:
-        """Find the address in the events that ask for a consent."""
-        query = EventQuery(organizer, order=EventOrder.ID, having=EventTrait.PERMISSION_QUESTION)
         search = AddressSearch(self._queries, self._vault, email)
-        pages = read_pages(partial(self._queries.hash_keys, query), "", lambda row: row[0])
-        async for hash_keys in pages:
+        async for hash_keys in hash_key_pages(self._queries, organizer, EventOrder.ID):
             await search.search(hash_keys)
         return [match for matches in search.matches.values() for match in matches]
 
@@ -60,6 +61,7 @@ class ConsentWithdrawals:
         """Raises `Problem` if the order has changed meanwhile, so that the reaction is retried."""
         order = match.registration
         form = (await self._event_cache.latest(order.event)).event.spec.form
+        add_unrecorded_consents(match.decrypted, form)
         changed = dict[int | None, Person]()
         for consent in personal_consents(form, order, match.decrypted):
             withdrawn_ms = next((each.withdrawn_ms for each in withdrawals if each.ends(consent)), None)

@@ -122,6 +122,7 @@ class KeptPayment(msgspec.Struct):
     source: MoneySource
     reference: str
     recorded_at: str | None
+    event: str
 
 
 class AccountOrigin(StrEnum):

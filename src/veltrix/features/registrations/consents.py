@@ -1,8 +1,7 @@
 """Records when a person granted or withdrew a permission, such as for photos, and says whose it is.
 
-A permission is the answer to a form question of the kind `PERMISSION`. It is also stored as a `Consent` under
-the question's key. For a per-ticket question, the key also has the ticket's position in the registration, as
-in `photos.2`.
+A permission is the answer to one of `Form.permissions`. It is also stored as a `Consent` under the question's
+key. For a per-ticket question, the key also has the ticket's position in the registration, as in `photos.2`.
 
 A contact answers for themselves and for the attendees in their order. An attendee whose data is encrypted
 separately answers for themselves.
@@ -181,6 +180,17 @@ def record_permissions(person: Person, form: Form, form_version: int, time: str 
         elif previous is not None and allowed_before and not allowed:
             consents[key] = msgspec.structs.replace(previous, withdrawn=time)
     person.consents = list(consents.values())
+
+
+def add_unrecorded_consents(data: PersonalData, form: Form) -> None:
+    """Add a consent, as of the order, wherever an earlier release stored only the answer."""
+    for person in filter(None, (data.person, *data.tickets.values())):
+        recorded = {consent.key for consent in person.consents}
+        person.consents = person.consents + [
+            Consent(key, str(data.form_version))
+            for key, is_allowed in _permission_answers(person, form)
+            if is_allowed and key not in recorded
+        ]
 
 
 def given_consents(person: Person, form: Form) -> set[str]:

@@ -32,7 +32,12 @@ from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence
-from veltrix.features.registrations.consents import given_consents, record_permissions, withdraw_consent
+from veltrix.features.registrations.consents import (
+    add_unrecorded_consents,
+    given_consents,
+    record_permissions,
+    withdraw_consent,
+)
 from veltrix.features.registrations.metadata import write_metadata
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Attendee, Person, PersonalData
@@ -239,6 +244,7 @@ class CorrectionOperations:
         if body.former_holder is not UNSET:
             return await self._build_former_holder_command(body, body.former_holder, access, request)
         (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
+        add_unrecorded_consents(decrypted, access.cached_event.event.spec.form)
         if withdrawal := await self._build_late_withdrawal(body, access, request, decrypted):
             return withdrawal
         if (

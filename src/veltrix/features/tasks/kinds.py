@@ -153,7 +153,7 @@ class TaskKind(StrEnum):
     INBOX_FAILING = "inbox_failing", TaskSpec(_MAIL_ACCOUNT_PAGE, Role.OWNER)
     WEBHOOKS_DISABLED = "webhooks_disabled", TaskSpec("/console/webhooks")
     # A batch of people whose names have expired will be erased.
-    NAMES_EXPIRING = "names_expiring", TaskSpec("/console/name-expiry", detail=_erasure_day)
+    NAMES_EXPIRING = "names_expiring", TaskSpec("/console/name-expiry/people", detail=_erasure_day)
     # Background work is delayed.
     STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_stalled_work_name)
 

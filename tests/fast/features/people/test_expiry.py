@@ -69,7 +69,12 @@ async def test_names_are_counted_then_announced_and_erased_after_14_days():
         assert await count_names(platform) == {"expired": 0, "spared": 0}
         await skip_to(platform, "2031-09-20")
         assert await count_names(platform) == {"expired": 3, "spared": 2}
-        assert await expiry_setting(platform) == {"months": None, "announced": 0, "erases_at": None}
+        assert await expiry_setting(platform) == {
+            "months": None,
+            "announced": 0,
+            "erases_at": None,
+            "last_batch": None,
+        }
 
         await let_names_expire(platform)
         setting = await expiry_setting(platform)
@@ -349,3 +354,33 @@ async def test_the_console_counts_before_it_turns_the_expiry_on():
         )
         await browser.send({}, "/console/name-expiry/stop")
         assert (await expiry_setting(platform))["months"] is None
+
+
+async def test_the_task_lists_the_announced_people_and_the_setting_remembers_the_last_batch():
+    async with running_console() as (platform, _, sign_in):
+        old = await open_event(platform, form=NEWS)
+        guest = {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}}
+        await register(platform, old, "Ada", seats=[guest])
+        await register(platform, old, "Bo")
+        await register(platform, old, "Nell", answers={"news": True})
+        await skip_to(platform, "2031-10-01")
+        await let_names_expire(platform)
+        path = "/v1/name-expiry/people"
+        first = accepted(await platform.organizer.get(path, params={"limit": 2}))
+        second = accepted(await platform.organizer.get(path, params={"cursor": first["next_cursor"]}))
+        assert [person["name"] for person in first["items"] + second["items"]] == ["Ada", "Gus", "Bo"]
+        assert second["next_cursor"] is None
+
+        accepted(await platform.organizer.post("/v1/people/erasures", json={"email": "bo@example.org"}))
+        await asyncio.sleep(5)
+        browser = await sign_in()
+        assert 'href="/console/name-expiry/people"' in await browser.open("/console")
+        page = await browser.open("/console/name-expiry/people")
+        assert "gus@example.org" in page and "bo@" not in page and "Nell" not in page
+
+        await pass_days(14)
+        assert accepted(await platform.organizer.get(path))["items"] == []
+        await pass_days(17)  # the next survey
+        await let_names_expire(platform, months=7)
+        page = main_text(await (await sign_in()).open("/console/name-expiry"))
+        assert "The last batch erased 2 people on 15 October" in page

@@ -8,6 +8,7 @@ from veltrix.domain import limits
 from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.people.expiry import COUNT_JOB
 from veltrix.features.people.expiry_operations import NAME_EXPIRY_PATH, NameExpiryOut
+from veltrix.features.people.schemas import ExpiringPersonPage
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
@@ -20,6 +21,13 @@ class NameExpiryPages(PageGroup):
     @console_page("GET", "/name-expiry", "nameExpiry", Scope.WRITE)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         return await _dialog(visitor, {})
+
+    @console_page("GET", "/name-expiry/people", "expiringPeople", Scope.READ)
+    async def people(self, visitor: Visitor) -> HttpResponse:
+        expiry = await visitor.api.read(NameExpiryOut, NAME_EXPIRY_PATH)
+        cursor = visitor.query.get("cursor")
+        page = await visitor.api.read(ExpiringPersonPage, f"{NAME_EXPIRY_PATH}/people", cursor=cursor)
+        return visitor.page("expiring_people.html", expiry=expiry, page=page)
 
     @console_form("/name-expiry", "countNames", Scope.WRITE)
     async def count(self, visitor: Visitor, fields: Fields) -> HttpResponse:

@@ -12,6 +12,7 @@ from urllib.parse import quote, urlencode
 
 from veltrix.domain import limits
 from veltrix.features.bulk.job_operations import JobOut
+from veltrix.features.people.consent_operations import WITHDRAWALS_PATH
 from veltrix.features.people.erasure import ERASURE_JOB
 from veltrix.features.people.schemas import EventBrief, PersonOrder, PersonPage, PersonProfile, PersonSummary
 from veltrix.foundation.web.problems import Problem
@@ -75,6 +76,17 @@ class AllPeoplePages(PageGroup):
             consents={consent.text: consent for consent in consents}.values(),
             scope_notice=await other_events_notice(visitor),
         )
+
+    @console_form("/people/person/withdraw", "withdrawPersonConsent", Scope.WRITE)
+    async def withdraw_consent(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        email = visitor.query.get("email", "")
+        body = {
+            "email": email,
+            "registration": fields.get("registration", ""),
+            "key": fields.get("consent", ""),
+        }
+        await visitor.api.post(WITHDRAWALS_PATH, body)
+        return visitor.redirect(person_url(email), "saved")
 
     @console_page("GET", "/people/person/erase", "personErasure", Scope.WRITE)
     async def ask_to_erase(self, visitor: Visitor) -> HttpResponse:

@@ -143,7 +143,7 @@ def _format_answers(
                 texts.append(file_name(value) or str(value))
         label = text_of(question.label, visitor) if question else key
         consent = consents.get(f"{key}.{position}" if position else key)
-        if question and question.kind is QuestionKind.PERMISSION and consent:
+        if question and consent and question.kind in (QuestionKind.PERMISSION, QuestionKind.CONSENT):
             label = agreed_label(consent.text or None, question.label.values.values()) or label
             changed_at = consent.withdrawn_at or consent.time
             texts += (

@@ -60,6 +60,7 @@ async def _copy_of_data(visitor: Visitor, path: str, query: Fields, event: Event
         event=event,
         kept=export,
         events=events,
+        events_by_id={data.kept.event: data for data in events},
         time_zone=event.time_zone if event else zones[0],
         json_url=f"?{urlencode(visitor.query | {'format': 'json'})}",
         scope_notice=await other_events_notice(visitor),

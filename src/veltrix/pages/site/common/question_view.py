@@ -83,7 +83,7 @@ def _hints(question: Question, language: str) -> Iterator[str]:
         if bounds:
             text_key = "_".join((name, *bounds))  # such as "age_least" or "number_least_most"
             yield words[text_key].format_map(bounds)
-    if question.kind is QuestionKind.PERMISSION:
+    if question.is_permission:
         yield texts(language, "pages")["permission_hint"]
     if question.kind is QuestionKind.FILE:
         yield words["file_later" if question.allow_later else "file"]

@@ -182,6 +182,7 @@ class EditRegistrationPages:
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
+        is_booking_link = bool(access.registration.booking) and access.ticket_number is None
         page_view = event_view(event, language, self._clock.now_ms())
         return pages.page_with_problem(
             request,
@@ -190,6 +191,7 @@ class EditRegistrationPages:
             event=for_donors(page_view, event.spec) if access.registration.is_donation else page_view,
             facts=event_facts(event.spec, pages.formatter(request)),
             link=access.link,
+            links_to_consents=is_booking_link and bool(event.spec.form.permissions),
             single=access.ticket_number,
             claims=access.is_unclaimed,
             redraws=f"/r/{access.link}/change",

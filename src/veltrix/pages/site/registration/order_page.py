@@ -517,7 +517,7 @@ class OrderPageBuilder:
             yield MenuItem(text["pass_on"].format(count=len(numbers)), "offer", "arrow", post=post)
         if any(ticket.ticket_code for ticket in self._tickets):
             yield MenuItem(text["keep_pdf"], "tickets.pdf", "download", dialog=False)
-        if view.permissions:
+        if view.permissions or (self._booking and self._booking.consents):
             yield MenuItem(text["permissions"], "permissions", "shield")
         yield MenuItem(text["details"], "details", "document", _joined(view.name, view.email))
         if cancellations:

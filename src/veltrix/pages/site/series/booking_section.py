@@ -39,7 +39,9 @@ from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.common.payment_view import paid_phrases, with_transfer_code
+from veltrix.pages.site.series.booking_consents import BookingConsent, booking_consents
 from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 
 
 class OccurrenceLink(NamedTuple):
@@ -98,6 +100,7 @@ class BookingSectionView(NamedTuple):
     gone: CancelledOccurrencesView | None
     """The cancelled occurrences. Like `active`, shown only on an active registration."""
     active: ActiveOccurrencesView | None
+    consents: list[BookingConsent]
 
 
 def _active_view(active: Sequence[BookedOccurrence], fmt: Formatter) -> ActiveOccurrencesView:
@@ -132,6 +135,7 @@ class BookingSection:
     def __init__(
         self,
         clock: Clock,
+        vault: Vault,
         signer: Signer,
         series_reader: SeriesReader,
         booked_occurrences: BookingLookup,
@@ -139,6 +143,7 @@ class BookingSection:
         purchases: Purchases,
     ) -> None:
         self._clock = clock
+        self._vault = vault
         self._signer = signer
         self._series_reader = series_reader
         self._pages = pages
@@ -157,6 +162,7 @@ class BookingSection:
             return None
         signer, active = self._signer, [occurrence for occurrence in occurrences if occurrence.is_active]
         now_ms, language = self._clock.now_ms(), self._pages.language(request)
+        fmt = self._fmt(language)
         cancellable = [occurrence for occurrence in active if may_cancel_occurrence(occurrence, now_ms)]
         others = [occurrence for occurrence in occurrences if occurrence.registration.id != registration.id]
         other_links = [
@@ -170,7 +176,7 @@ class BookingSection:
         )
         if is_course and active[0] not in cancellable:  # the course has begun
             cancellable, refund = [], ""
-        cancellable_times = [_ticket_start(occurrence, self._fmt(language)) for occurrence in cancellable]
+        cancellable_times = [_ticket_start(occurrence, fmt) for occurrence in cancellable]
         current, terms = BookedOccurrence(registration, access.cached_event.event), ""
         if is_course and current.is_active:
             terms = _course_terms(current, active[0], Formatter(language, now_ms, read_later=True))
@@ -191,14 +197,13 @@ class BookingSection:
             cancellation_fee=fee,
             whole=is_course and not may_cancel_alone,
             terms=terms,
-            transfer=_bank_transfer(booking, self._fmt(language)),
+            transfer=_bank_transfer(booking, fmt),
             others_stay=others_stay,
             payer_link=signer.link(paying_registration.id, paying_registration.holder),
-            expired=_expired_occurrences(registration, occurrences, self._fmt(language)),
+            expired=_expired_occurrences(registration, occurrences, fmt),
             gone=self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
-            active=_active_view(active, self._fmt(language))
-            if current.is_active and len(active) > 1
-            else None,
+            active=_active_view(active, fmt) if current.is_active and len(active) > 1 else None,
+            consents=await booking_consents(self._vault, signer, occurrences, registration.id, fmt),
         )
 
     def _fmt(self, language: str) -> Formatter:

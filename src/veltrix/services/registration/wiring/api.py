@@ -69,6 +69,7 @@ from veltrix.features.payments.online.unaccounted_operations import UnaccountedO
 from veltrix.features.payments.online.webhook_monitor import WebhookMonitor
 from veltrix.features.payments.operations import ManualPaymentOperations
 from veltrix.features.payments.payment_operations import PaymentOperations
+from veltrix.features.people.consent_operations import ConsentOperations
 from veltrix.features.people.expiry_operations import NameExpiryOperations
 from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.people.operations import PeopleOperations
@@ -498,6 +499,7 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
             person_records(base, features),
         ),
         PeopleOperations(base.ports.queries, base.signer, features.names, person_lookup(base, features)),
+        ConsentOperations(person_lookup(base, features), features.mails.news_consents),
         organization_erasure(base, features),
         NameExpiryOperations(
             base.submitter.gateway,

@@ -127,6 +127,7 @@ def site_handlers(
         "money_back": rebooking.refund_section,
         "together": BookingSection(
             base.ports.clock,
+            base.ports.vault,
             base.signer,
             base.stores.series,
             base.booked_occurrences,

@@ -112,3 +112,41 @@ async def test_the_people_tab_of_a_series_searches_all_its_dates(monkeypatch):
             page = await owner.open(f"{path}?q={text}")
             assert "ada@example.org" in page and "adam@" not in page
         assert "No one found" in await owner.open(f"{path}?q=zoe")
+
+
+async def cancelled_paid_order(platform):
+    order = await place_order(platform, await platform.open_event(title="Tempest", **PAID))
+    path = f"/v1/registrations/{order['id']}"
+    assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 1800})).is_success
+    assert (await platform.organizer.post(f"{path}/cancel")).is_success
+    return order
+
+
+async def test_the_erasure_leads_to_an_owed_refund_which_can_also_be_recorded_afterwards():
+    async with running_console() as (platform, _, sign_in):
+        order, owner = await cancelled_paid_order(platform), await sign_in()
+        dialog = await owner.open(f"/console/people/person/erase?{ADA}")
+        assert "Send refunds first" in dialog
+        order_page = link_of(dialog, "Go to the refund")
+        assert order_page == f"/console/events/{order['event']}/people/{order['id']}"
+        await owner.send({}, f"/console/people/person/erase?{ADA}")
+        await asyncio.sleep(3)
+        assert "refund to send" in await owner.open("/console")
+        assert "refund=" in await owner.open(order_page)
+        refund = {"amount_minor": -1800}
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{order['id']}/payments", json=refund)
+        ).is_success
+        await asyncio.sleep(60)
+        assert "refund to send" not in await owner.open("/console")
+
+
+async def test_the_copy_names_the_event_and_the_direction_of_each_payment():
+    async with running_console() as (platform, _, sign_in):
+        path = f"/v1/registrations/{(await cancelled_paid_order(platform))['id']}/payments"
+        assert (await platform.organizer.post(path, json={"amount_minor": -1800})).is_success
+        copy = await (await sign_in()).open(f"/console/people/person/data?{ADA}")
+        assert re.findall(r">(\w+) · Tempest", copy.partition("Payments and refunds")[2]) == [
+            "Payment",
+            "Refund",
+        ]
