@@ -22,6 +22,7 @@ from veltrix.ports.system import Clock
 
 T = TypeVar("T")
 _BLOCK_DIGITS: Final = 2  # hex digits of the hash; must never change, because they identify the block
+_BLOCK_PREFIXES: Final = tuple(f"{number:0{_BLOCK_DIGITS}x}" for number in range(16**_BLOCK_DIGITS))
 _BLOCKS_PER_READ: Final = 16  # a few milliseconds of work in the largest book
 
 Change = Callable[[str, T | None], T | None]
@@ -56,6 +57,24 @@ class AddressBooks(Generic[T]):
         async for block in self.blocks(organizer, book):
             values.update(block)
         return values
+
+    async def page(self, organizer: str, book: str, after: str, limit: int) -> list[tuple[str, str, T]]:
+        """Return up to `limit` entries as (hash, address, value), in the order of the hashes.
+
+        `after` is the last hash of the previous page, or empty. A walk meets no address twice, whatever is
+        added or removed meanwhile.
+        """
+        entries: list[tuple[str, str, T]] = []
+        for prefix in _BLOCK_PREFIXES:
+            if prefix < after[:_BLOCK_DIGITS]:
+                continue
+            record = await self._records.get(organizer, _block_id(book, prefix))
+            block = {} if record is None else record.value
+            hashed = [(self._hashes.of(organizer, address), address, block[address]) for address in block]
+            entries += sorted(entry for entry in hashed if entry[0] > after)
+            if len(entries) >= limit:
+                break
+        return entries[:limit]
 
     async def update(self, organizer: str, book: str, addresses: Iterable[str], change: Change[T]) -> None:
         """Apply `change` to each address. Each block is written atomically, but not the whole book."""

@@ -13,6 +13,7 @@ from functools import partial
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.door.access import DoorDevices
+from veltrix.features.followers.store import FollowerStore
 from veltrix.features.invitations.store import InvitationStore
 from veltrix.features.invoices.bills import Bills
 from veltrix.features.invoices.cancelled_events import CancelledEvents
@@ -160,6 +161,7 @@ class Stores:
         self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
         self.invitations = InvitationStore(ports.documents, signer, ports.entropy)
         self.memberships = MembershipStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.followers = FollowerStore(ports.documents, signer, ports.entropy, ports.clock)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self.unmatched_payments = UnmatchedPaymentStore(
             ports.documents, ports.queries, ports.vault, signer, ports.entropy

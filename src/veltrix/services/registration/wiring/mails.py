@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from veltrix.features.followers.confirmations import Confirmations
 from veltrix.features.memberships.proofs import MembershipProofs
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.bounces import BounceHandler
@@ -20,6 +21,7 @@ class MailParts:
     def __init__(self, base: Foundation) -> None:
         self.mailer = mailer = base.mailer
         self.requested = RequestedMails(base.ports.clock, base.settings, mailer, base.submitter.mail_limit)
+        self.follower_confirmations = Confirmations(base.ports.clock, base.stores.followers)
         self.membership_proofs = MembershipProofs(
             base.ports.clock,
             base.settings,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.features.answer_files.personal_data import AnswerFileData
+from veltrix.features.followers.personal_data import FollowerRecords
 from veltrix.features.invitations.personal_data import InvitationData
 from veltrix.features.invoices.personal_data import InvoiceData
 from veltrix.features.memberships.days import ListDays
@@ -49,7 +50,10 @@ def erasure_operations(base: Foundation, features: Features) -> ErasureOperation
 def person_record_stores(base: Foundation, features: Features) -> list[PersonRecordStore]:
     """The stores of records about a person that belong to no order."""
     days = ListDays(base.ports.queries, base.ports.clock)
-    return [MembershipRecords(base.stores.memberships, features.jobs.files, days)]
+    return [
+        MembershipRecords(base.stores.memberships, features.jobs.files, days),
+        FollowerRecords(base.stores.followers),
+    ]
 
 
 def person_records(base: Foundation, features: Features) -> PersonRecords:
