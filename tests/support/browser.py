@@ -311,6 +311,28 @@ class Browser:
         """Click a link or button that leads to another page, and wait until that is loaded."""
         await self.leave(self._click_script(name, group, "a, button, summary"))
 
+    async def tap(self, name: str, *, leaves: bool = False) -> None:
+        """Press the pointer on the middle of a control. Unlike `click`, this fails if it is covered."""
+        script = f"""(() => {{
+          const control = ({_FIND_BY_LABEL})("a, button, input", {json.dumps(name)}, "");
+          control.scrollIntoView({{ block: "center", behavior: "instant" }});
+          const box = control.getBoundingClientRect();
+          const x = box.left + box.width / 2, y = box.top + box.height / 2;
+          const hit = document.elementFromPoint(x, y);
+          if (!control.contains(hit)) throw new Error(`covered by ${{hit?.outerHTML}}`);
+          return {{ x, y }};
+        }})()"""
+        pointer = await self.run(script) | {"button": "left", "clickCount": 1}
+
+        def run() -> None:
+            self._events.clear()
+            self._call("Input.dispatchMouseEvent", pointer | {"type": "mousePressed"})
+            self._call("Input.dispatchMouseEvent", pointer | {"type": "mouseReleased"})
+            if leaves:
+                self._wait("Page.loadEventFired")
+
+        await asyncio.to_thread(run)
+
     async def open_dialog(self, name: str, group: str = "") -> None:
         """Click a link or button that loads a dialog, and wait until the dialog is open."""
         await self.click(name, group)

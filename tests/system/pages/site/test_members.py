@@ -1,5 +1,7 @@
 """Browser test of a member who books on a phone two weeks running."""
 
+import pytest
+
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.memberships.buying import (
@@ -43,11 +45,12 @@ async def test_a_member_needs_one_mail_for_two_weeks(tmp_path):
             await tab.open(f"{url}/e/{events[0]}")
             await tab.run(ADD_TICKET.format(key="std"))
             await check_page(tab)
-            await tab.follow("I am a member")
-            await tab.fill({"E-mail of your membership": ADA})
-            await tab.click("Remember me on this device")
+            await tab.tap("I am a member", leaves=True)
+            await tab.tap("E-mail of your membership")
+            await tab.type(ADA)
+            await tab.tap("Remember me on this device")
             await check_page(tab)
-            await tab.follow("Send link")
+            await tab.tap("Send link", leaves=True)
             await check_page(tab)
             await tab.open(url + link_in((await member_mails(platform))[-1][1]))
             assert await tab.run(TOTAL) == "€42.00"
@@ -64,6 +67,24 @@ async def test_a_member_needs_one_mail_for_two_weeks(tmp_path):
             ["member"],
         ]
         assert len(await member_mails(platform)) == 1
+
+
+@pytest.mark.parametrize("path, send", [("e", "Send link"), ("embed", "Send code")])
+async def test_the_code_unlocks_with_taps(tmp_path, path, send):
+    async with served_console() as (platform, url, _):
+        await create_club(platform, ADA)
+        event = await platform.open_event(**TEMPEST)
+        with browser(tmp_path) as tab:
+            await tab.emulate(width=320, dark=False, language="en")
+            await tab.open(f"{url}/{path}/{event}")
+            await tab.tap("I am a member", leaves=True)
+            await tab.tap("E-mail of your membership")
+            await tab.type(ADA)
+            await tab.tap(send, leaves=True)
+            await tab.tap("Code from the mail")
+            await tab.type(code_in((await member_mails(platform))[-1][1]))
+            await tab.tap("Unlock", leaves=True)
+            assert await tab.run(TOTAL) == "€18.00"
 
 
 async def test_the_embedded_form_is_unlocked_with_the_keyboard(tmp_path):
