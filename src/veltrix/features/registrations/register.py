@@ -476,8 +476,8 @@ class RegisterHandler:
         person = person_of(body, locale)
         write_metadata(person, body.metadata, request.actor)
         person.quiet, person.listed = quiet, listed
-        record_permissions(person, form, form_version)
         guests = await self._split_off_guests(cached_event, body, person, email, command_id, form_version)
+        record_permissions(person, form, form_version)
         register = Register(
             hashes.person(email or command_id),  # each guest without an address is a distinct person
             await self._submitter.encrypt(person, event.id, command_id, form_version),
