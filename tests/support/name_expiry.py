@@ -11,10 +11,15 @@ MARCH = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
 
 async def pass_days(days):
-    """Change the date, and let the hourly check for expired names run."""
-    wall_clock.advance(days * limits.DAY_MS)
-    asyncio.get_running_loop().skip(3_600)
+    """Let these days and an hour pass, so that the hourly check for expired names runs."""
+    asyncio.get_running_loop().skip(days * 86_400 + 3_600)
     await asyncio.sleep(10)
+
+
+async def shift_clocks(days):
+    """Change the date on all clocks, although no time has passed."""
+    wall_clock.advance(days * limits.DAY_MS)
+    await pass_days(0)
 
 
 async def skip_to(platform, day):

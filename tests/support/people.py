@@ -1,9 +1,15 @@
 """Reads and erases the people of a whole organization."""
 
 import asyncio
+from itertools import count
+from unittest.mock import patch
 
 from tests.support.payments.shop import eventually
 from tests.support.platform import order_body
+from veltrix.domain.facts import FactKind
+from veltrix.domain.identifiers import partition_of
+from veltrix.features.privacy.erasures import ErasureOperations
+from veltrix.foundation.web.problems import Problem
 
 PAID = {
     "categories": [{"key": "std", "title": "Evening", "price": {"amount_minor": 1800, "currency": "EUR"}}],
@@ -52,3 +58,25 @@ async def erase_everywhere(platform, email="ada@example.org"):
     await eventually(is_done)
     await asyncio.sleep(1)  # the keys are destroyed a moment later
     return await read_job()
+
+
+def interrupted_erasure(failing_erasure):
+    """Patch in an outage just before the `ErasePerson` command with this number, counted from 1."""
+    numbers, build = count(1), ErasureOperations._build_erasure_command
+
+    async def build_or_fail(*arguments):
+        if next(numbers) == failing_erasure:
+            raise Problem("unavailable").retry_after(1)
+        return await build(*arguments)
+
+    return patch.object(ErasureOperations, "_build_erasure_command", build_or_fail)
+
+
+async def events_with_erasure(platform, events):
+    """Return those of the events in which somebody's keys were destroyed."""
+    facts = [
+        numbered.fact
+        for partition in set(map(partition_of, events))
+        for numbered in await platform.ledger.facts(partition, after_seq=0, limit=1000)
+    ]
+    return {fact.event for fact in facts if fact.kind is FactKind.PERSON_ERASED} & set(events)

@@ -16,6 +16,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.people.lookup import FoundAddress, PersonLookup
 from veltrix.features.privacy.data_subject import DataSubject
+from veltrix.features.privacy.erasure_jobs import ERASURE_JOB, ErasureParams
 from veltrix.features.privacy.erasures import ErasureOperations
 from veltrix.features.privacy.payload_index import PayloadIndex
 from veltrix.features.privacy.person_records import PersonRecords, address_hash
@@ -27,7 +28,6 @@ from veltrix.foundation.web.requests import Created, HttpRequest
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
 
-ERASURE_JOB: Final = "erasure"
 _EVENTS_PER_STEP: Final = 10
 
 
@@ -35,11 +35,6 @@ class EraseEverywhereBody(msgspec.Struct, forbid_unknown_fields=True):
     """The person to erase from all events."""
 
     email: Email
-
-
-class ErasureParams(msgspec.Struct):
-    people: dict[str, str]
-    """The person's `email`. The job runner deletes it when the job ends."""
 
 
 class ErasureProgress(msgspec.Struct, omit_defaults=True):
@@ -101,13 +96,14 @@ class OrganizationErasure:
     async def _step(self, context: JobContext[ErasureParams, ErasureProgress]) -> Step:
         """Erase the person from the next events. Each step searches again, because orders can move."""
         organizer, email = context.organizer, context.params.people["email"]
-        erased = set(context.progress.erased_events)
+        erased, only = set(context.progress.erased_events), context.params.events or ()
         await self._queries.sync_reads()  # a stale read could miss a recent order
-        found = await self._lookup.find(organizer, email)
+        found = await self._lookup.find(organizer, email, only)
         remaining = [event for event in found.events if event not in erased]
         context.job.total = len(erased) + len(remaining)
         if not remaining:
-            await self._erase_outside_events(organizer, email, context.id)
+            if not only:
+                await self._erase_outside_events(organizer, email, context.id)
             return Step.DONE
         events = remaining[:_EVENTS_PER_STEP]
         matches = {event: found.matches.get(event, []) for event in events}

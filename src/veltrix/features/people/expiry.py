@@ -6,7 +6,8 @@ checked again in all events, and erased unless something spares them now.
 Only the first survey reads all events. A later one reads those that ended after the previous cutoff, and the
 old orders that the previous survey noted: one for each remaining person, and those that spared somebody.
 
-A process's clock only says when to look. Log time decides, so one wrong clock erases nobody.
+A process's clock only says when to look. Log time decides, so one wrong clock erases nobody. A single
+machine has only one clock, so the two weeks are also counted down by the hours that a process has waited.
 """
 
 from __future__ import annotations
@@ -21,10 +22,17 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import PaymentRecord
 from veltrix.features.people.erasure import OrganizationErasure
-from veltrix.features.people.expiry_records import ErasedBatch, ExpiryEntry, ExpiryStore, NameExpiry
+from veltrix.features.people.expiry_records import (
+    BegunErasure,
+    ErasedBatch,
+    ExpiryEntry,
+    ExpiryStore,
+    NameExpiry,
+)
 from veltrix.features.people.expiry_survey import ExpirySurvey, cutoff_ms, named_people
 from veltrix.features.people.lookup import PersonLookup
 from veltrix.features.people.schemas import ExpiringPerson, event_brief
+from veltrix.features.privacy.erasure_scope import RelatedPurchases
 from veltrix.features.privacy.payload_index import PayloadIndex
 from veltrix.features.privacy.person_records import address_hash
 from veltrix.foundation.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
@@ -65,6 +73,7 @@ class NameExpiryWork:
         store: ExpiryStore,
         lookup: PersonLookup,
         payments: RecordStore[PaymentRecord],
+        purchases: RelatedPurchases,
         erasure: OrganizationErasure,
         commands: SystemCommands,
         jobs: JobRunner,
@@ -74,6 +83,7 @@ class NameExpiryWork:
         self._store = store
         self._lookup = lookup
         self._payments = payments
+        self._purchases = purchases
         self._erasure = erasure
         self._commands = commands
         self._jobs = jobs
@@ -82,24 +92,35 @@ class NameExpiryWork:
 
     async def run(self) -> None:
         """Start the jobs that are due, until cancelled."""
+        now_s = self._ports.clock.monotonic_s
+        polled_s = now_s() - _POLL_S  # so that frequent restarts do not stop the countdown
         while True:
+            waited_ms, polled_s = round((now_s() - polled_s) * 1000), now_s()
             try:
                 for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
-                    await self.start_if_due(organizer)
+                    await self.start_if_due(organizer, waited_ms)
             except PortError as error:
                 _log.warning("name_expiry_not_started", error=str(error))
             await asyncio.sleep(_POLL_S)
 
-    async def start_if_due(self, organizer: str) -> None:
+    async def start_if_due(self, organizer: str, waited_ms: int = 0) -> None:
+        """Count down the notice of an announced batch, and start the next job if it is due."""
         record = await self._store.find(organizer)
-        if record is None or not _is_due(record.value, self._ports.clock.now_ms()):
+        if record is None:
+            return
+        setting, local_ms = record.value, self._ports.clock.now_ms()
+        is_counting = setting.announced and setting.notice_left_ms
+        if not (is_counting or _is_due(setting, local_ms)):
             return
         try:
             now_ms = await self._log_time_ms(organizer)
         except Problem:  # the partition is down, and the next poll tries again
             return
-        setting = record.value
-        if _is_due(setting, now_ms):
+        if is_counting and now_ms >= setting.surveyed_ms:
+            setting = setting.counted_down(now_ms, waited_ms)
+            if await self._store.settings.change(record, setting) is None:
+                return
+        if _is_due(setting, local_ms) and _is_due(setting, now_ms):
             params = ExpiryParams(setting.batch, bool(setting.announced) and now_ms >= setting.erases_ms)
             # Jobs are started with an API key, so this system job gets a synthetic one.
             key = ApiKey(_EXPIRY_JOB, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=now_ms)
@@ -130,7 +151,7 @@ class NameExpiryWork:
     async def _count(self, context: JobContext[CountParams, NoProgress]) -> Step:
         survey = self._new_survey(context, cutoff_ms(self._ports.clock.now_ms(), context.params.months))
         await self._read_events(context, survey, ends_after_ms=None)
-        await _spare_for_records(survey)
+        await _spare_candidates(survey)
         expired = len(list(survey.expired()))
         context.job.counts = {"expired": expired, "spared": len(survey.candidates) - expired}
         return Step.DONE
@@ -161,7 +182,7 @@ class NameExpiryWork:
                     await survey.add_person(candidate.email)
         else:
             await self._read_events(context, survey, ends_after_ms=None)
-        await _spare_for_records(survey)
+        await _spare_candidates(survey)
         announced = [
             ExpiryEntry(each.registration, self._address(organizer, each.email)) for each in survey.expired()
         ]
@@ -185,6 +206,11 @@ class NameExpiryWork:
     async def _erase_batch(self, context: _ExpiryContext) -> Step:
         """Erase the announced people in one long step, so that they share one index of their events."""
         index, job = PayloadIndex(self._ports), context.job
+        if interrupted := await self._store.begun.get(context.organizer, context.id):
+            await self._ports.queries.sync_reads()
+            begun = interrupted.value
+            survey = self._new_survey(context, begun.cutoff_ms)
+            await self._erase_person(survey, begun.email, context.id, index)
         while record := await self._unchanged_setting(context):
             setting = record.value
             if job.done >= setting.announced:
@@ -205,10 +231,7 @@ class NameExpiryWork:
     async def _erase_unless_spared(
         self, survey: ExpirySurvey, entry: ExpiryEntry, purpose: str, index: PayloadIndex
     ) -> bool:
-        """Check an announced person again, and return whether they were erased now.
-
-        Only the events that were checked are erased, so a simultaneous order for another one is safe.
-        """
+        """Check an announced person again, and return whether they were erased now."""
         await survey.add_order(entry.registration)
         announced = (
             each for each in survey.expired() if self._address(survey.organizer, each.email) == entry.address
@@ -216,28 +239,49 @@ class NameExpiryWork:
         candidate = next(announced, None)
         if candidate is None:
             return False
-        if not candidate.email:
-            await self._erasure.erase_buyer_without_address(candidate.registration, purpose)
-            return True
-        found = await survey.add_person(candidate.email)
-        await survey.spare_for_records(candidate.email)
-        if candidate.email in survey.kept:
+        if candidate.email:
+            return await self._erase_person(survey, candidate.email, purpose, index)
+        await survey.spare_for_purchase(candidate.registration)
+        if candidate.registration in survey.kept:
             return False
-        await self._erasure.erase(survey.organizer, candidate.email, found, purpose, index)
+        await self._erasure.erase_buyer_without_address(candidate.registration, purpose)
         return True
 
+    async def _erase_person(
+        self, survey: ExpirySurvey, email: str, purpose: str, index: PayloadIndex
+    ) -> bool:
+        """Check everything under an address, and erase it unless something spares the person.
+
+        Only the events that were checked are erased, so a simultaneous order for another one is safe.
+        """
+        organizer = survey.organizer
+        found = await survey.add_person(email)
+        await survey.spare_for_records(email)
+        is_expired = email not in survey.kept
+        if is_expired:
+            begun = BegunErasure(email, survey.cutoff_ms)
+            await self._store.begun.update(organizer, purpose, lambda _: begun, self._ports.clock.now_ms())
+            await self._erasure.erase(organizer, email, found, purpose, index)
+        if await self._store.begun.remove(organizer, purpose):
+            await self._ports.documents.scrub()
+        return is_expired
+
     def _new_survey(self, context: AnyJobContext, cutoff_ms: int) -> ExpirySurvey:
-        return ExpirySurvey(self._lookup, self._payments, context.organizer, cutoff_ms, context.throttle)
+        return ExpirySurvey(
+            self._lookup, self._payments, self._purchases, context.organizer, cutoff_ms, context.throttle
+        )
 
     def _address(self, organizer: str, email: str) -> str:
         return email and address_hash(self._signer, organizer, email)
 
 
-async def _spare_for_records(survey: ExpirySurvey) -> None:
+async def _spare_candidates(survey: ExpirySurvey) -> None:
     for candidate in list(survey.expired()):
         if candidate.email:
             await survey.spare_for_records(candidate.email)
-            await survey.throttle()
+        else:
+            await survey.spare_for_purchase(candidate.registration)
+        await survey.throttle()
 
 
 def _is_due(setting: NameExpiry, now_ms: int) -> bool:

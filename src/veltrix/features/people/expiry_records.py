@@ -9,6 +9,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.values import replace
 from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.registration import Ports
 
@@ -30,10 +31,25 @@ class NameExpiry(msgspec.Struct):
     announced: int = 0
     """How many of the first entries are people who wait for their erasure."""
     last_batch: ErasedBatch | None = None
+    checked_ms: int = 0
+    notice_left_ms: int = limits.NAME_EXPIRY_NOTICE_DAYS * limits.DAY_MS
+    """The rest of the notice at `checked_ms`, or at the survey before the first check."""
 
     @property
     def erases_ms(self) -> int:
-        return self.surveyed_ms + limits.NAME_EXPIRY_NOTICE_DAYS * limits.DAY_MS
+        return (self.checked_ms or self.surveyed_ms) + self.notice_left_ms
+
+    def counted_down(self, now_ms: int, waited_ms: int) -> NameExpiry:
+        """Deduct the time since the last check from the notice, but no more than the caller has waited."""
+        passed_ms = min(max(now_ms - (self.checked_ms or self.surveyed_ms), 0), waited_ms)
+        return replace(self, checked_ms=now_ms, notice_left_ms=max(self.notice_left_ms - passed_ms, 0))
+
+
+class BegunErasure(msgspec.Struct):
+    """The person whom a batch is erasing. Their announced order may no longer name them."""
+
+    email: str
+    cutoff_ms: int
 
 
 class ExpiryEntry(msgspec.Struct, array_like=True):
@@ -48,6 +64,7 @@ class ExpiryStore:
         self._clock = ports.clock
         self._entropy = ports.entropy
         self.settings = RecordStore(ports.documents, signer, ports.entropy, "name_expiry", NameExpiry)
+        self.begun = RecordStore(ports.documents, signer, ports.entropy, "expiry_erasure", BegunErasure)
         self._parts = RecordStore(ports.documents, signer, ports.entropy, "expiry_entries", list[ExpiryEntry])
 
     async def find(self, organizer: str) -> Record[NameExpiry] | None:

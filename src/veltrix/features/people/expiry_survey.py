@@ -7,7 +7,7 @@ one still matters, as when a refund is owed. Addresses are held only in memory.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
@@ -16,6 +16,7 @@ from dateutil.relativedelta import relativedelta
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import Event
+from veltrix.domain.money.orders import buyer_in, order_of
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.passes import valid_until_ms, visits_left
 from veltrix.domain.statement import statement_of
@@ -23,6 +24,7 @@ from veltrix.features.messaging.past_attendees import NEWS_QUESTION
 from veltrix.features.payments.online.records import PaymentRecord
 from veltrix.features.people.lookup import FoundAddress, PersonLookup
 from veltrix.features.privacy.data_subject import find_event_data
+from veltrix.features.privacy.erasure_scope import RelatedPurchases
 from veltrix.features.registrations.order_rows.figures import order_row
 from veltrix.features.registrations.scan import scan_registrations
 from veltrix.formats.formatting.email_addresses import canonical_email
@@ -97,6 +99,7 @@ def _canonical(email: str) -> str:
 class ExpirySurvey:
     lookup: PersonLookup
     payments: RecordStore[PaymentRecord]
+    purchases: RelatedPurchases
     organizer: str
     cutoff_ms: int
     throttle: Throttle
@@ -148,6 +151,19 @@ class ExpirySurvey:
         for record in await self.lookup.records.of_person(self.organizer, email):
             if record.last_day is None or record.last_day >= cutoff_day:
                 self.kept.add(email)
+
+    async def spare_for_purchase(self, registration_id: str) -> None:
+        """Keep a buyer without an address whom another order of the purchase keeps, as after a rebooking."""
+        order = await self.lookup.ports.queries.registration(registration_id)
+        buyer = None if order is None else buyer_in(order, order_of(order))
+        if buyer is None:
+            return
+        related_ids = [contact.registration.id for contact in await self.purchases.contacts_of(buyer)]
+        related = replace(self, candidates={}, kept=set(), sparing_orders=set())
+        for related_id in related_ids:
+            await related.add_order(related_id)
+        if not related.kept.isdisjoint(related_ids):
+            self.kept.add(registration_id)
 
     def _is_old(self, event: Event) -> bool:
         return event.spec.effective_end_ms() <= self.cutoff_ms

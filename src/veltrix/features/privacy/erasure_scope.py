@@ -55,8 +55,6 @@ class ErasureScope:
     """The person to erase. The first of their events is the requested one."""
     readable_events: list[CachedEvent]
     """The other events in which the person's data can still be decrypted."""
-    inaccessible_count: int
-    """The number of further events with such data, which the caller's API key may not see."""
 
     @property
     def other_events(self) -> list[str]:
@@ -113,18 +111,14 @@ class ErasureScopeFinder:
     ) -> ErasureScope:
         visible = [requested]
         readable_events = list[CachedEvent]()
-        inaccessible_count = 0
         for event_data in others:
-            # Erasing destroys the encryption keys in the vault, so data is readable while a key remains.
-            is_readable = bool(event_data.guest_registrations or await self._vault.keys(event_data.all_keys))
             if not api_key.can_access_event(event_data.cached_event.event.id):
-                if is_readable:
-                    inaccessible_count += 1
                 continue
             visible.append(event_data)
-            if is_readable:
+            # Erasing destroys the encryption keys in the vault, so data is readable while a key remains.
+            if event_data.guest_registrations or await self._vault.keys(event_data.all_keys):
                 readable_events.append(event_data.cached_event)
-        return ErasureScope(await self._subject(email, visible), readable_events, inaccessible_count)
+        return ErasureScope(await self._subject(email, visible), readable_events)
 
     async def _subject(self, email: str | None, events: Sequence[SubjectEventData]) -> DataSubject:
         earlier_emails = set[str]()

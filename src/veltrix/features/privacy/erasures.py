@@ -36,6 +36,7 @@ from veltrix.domain.orders.registration import EncryptedPayload, Registration, R
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.rules_versions import Since
 from veltrix.features.privacy.data_subject import DataSubject, earlier_contacts, find_event_data
+from veltrix.features.privacy.erasure_jobs import ErasureFallback
 from veltrix.features.privacy.erasure_scope import ErasureScope, ErasureScopeFinder
 from veltrix.features.privacy.key_rotation import KeyRotation
 from veltrix.features.privacy.payload_index import PayloadIndex
@@ -168,6 +169,7 @@ class ErasureOperations:
         scopes: ErasureScopeFinder,
         stores: Sequence[PersonalDataStore],
         rotation: KeyRotation,
+        fallback: ErasureFallback,
     ) -> None:
         self._ports = ports
         self._submitter = submitter
@@ -175,6 +177,7 @@ class ErasureOperations:
         self._scopes = scopes
         self._stores = stores
         self._rotation = rotation
+        self._fallback = fallback
 
     @Operation(
         "POST",
@@ -204,7 +207,10 @@ class ErasureOperations:
         # A retry of an idempotent request already has a decision, and skips the preparation.
         is_new = await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None
         scope = await self._scopes.find(key, cached_event, email)
-        async with AsyncExitStack() as rotations:
+        async with AsyncExitStack() as fallback, AsyncExitStack() as rotations:
+            if is_new and scope.readable_events:
+                events = [each.event.id for each in (cached_event, *scope.readable_events)]
+                await fallback.enter_async_context(self._fallback.covering(key, email, events))
             if is_new:
                 await self.erase_in_stores(scope.subject)
                 trace = request.trace
@@ -263,7 +269,6 @@ class ErasureOperations:
             return response
         erased = msgspec.json.decode(response.body, type=Erased)
         erased.other_events = scope.other_events or UNSET
-        erased.inaccessible_events = scope.inaccessible_count or UNSET
         for store in self._stores:
             store.report_retained(scope.subject, erased)
         return json_response(erased, response.status, response.headers)
@@ -291,7 +296,7 @@ class ErasureOperations:
         email = email_spellings("query:email", query["email"])[0]
         scope = await self._scopes.find(key, cached_event, email)
         refunds = [refund for event_data in scope.subject.events for refund in event_data.refunds_due()]
-        return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible_count or UNSET)
+        return RefundsDue(refunds, scope.other_events or UNSET)
 
     async def erase_in_events(
         self,

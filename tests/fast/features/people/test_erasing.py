@@ -1,12 +1,27 @@
 """Tests the copy and the erasure of a person's data for a whole organization."""
 
-from tests.support.people import erase_everywhere, found_names, place_order, read_person, ticket_for
+import asyncio
+from unittest.mock import patch
+
+from tests.support.people import (
+    erase_everywhere,
+    events_with_erasure,
+    found_names,
+    interrupted_erasure,
+    place_order,
+    read_person,
+    ticket_for,
+)
 from tests.support.person_records import Lockers, install_lockers
 from tests.support.platform import running_platform
+from tests.support.series.bookings import book, booking_body
+from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import partition_of
 from veltrix.features.people import erasure
+from veltrix.features.privacy.key_rotation import KeyRotation
 from veltrix.features.privacy.payload_index import PayloadIndex
+from veltrix.foundation.web.problems import Problem
 from veltrix.services.registration.wiring.personal_data import organization_erasure, person_lookup
 
 ADA = {"email": "ada@example.org"}
@@ -80,3 +95,41 @@ async def test_another_job_can_repeat_an_erasure_without_a_second_command():
             await organization_erasure(base, features).erase("acme", ADA["email"], found, "job", index)
         facts = await platform.ledger.facts(partition_of(order["event"]), after_seq=0, limit=100)
         assert [numbered.fact.kind for numbered in facts].count(FactKind.PERSON_ERASED) == 1
+
+
+async def test_an_interrupted_job_erases_a_guest_whom_the_orders_no_longer_name():
+    async with running_platform() as platform:
+        events = [await platform.open_event() for _ in range(3)]
+        for event in events:
+            await place_order(platform, event, "Bo", seats=[ticket_for("Ada", ADA["email"])])
+        failures, replacing = [Problem("unavailable").retry_after(1)], KeyRotation.replacing
+
+        def replace_or_fail(*arguments):
+            if failures:
+                raise failures.pop()
+            return replacing(*arguments)
+
+        with patch.object(KeyRotation, "replacing", replace_or_fail):
+            await erase_everywhere(platform)
+        assert await events_with_erasure(platform, events) == set(events)
+
+
+async def test_an_interrupted_request_is_finished_in_the_dates_of_the_booking_and_no_others():
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform)
+        assert (await book(platform, booking_body(events[:2]))).is_success
+        await place_order(platform, events[2])
+        with interrupted_erasure(2):
+            response = await platform.organizer.post(f"/v1/events/{events[0]}/erasures", json=ADA)
+        assert response.status_code == 503
+        await asyncio.sleep(120)
+        assert await events_with_erasure(platform, events) == set(events[:2])
+
+
+async def test_a_finished_request_leaves_no_job_with_the_address():
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform)
+        assert (await book(platform, booking_body(events[:2]))).is_success
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/erasures", json=ADA)).is_success
+        jobs = await platform.service.features.jobs.runner.records.load_all("acme")
+        assert erasure.ERASURE_JOB not in [record.value.kind for record in jobs]

@@ -14,14 +14,17 @@ from tests.support.name_expiry import (
     let_names_expire,
     pass_days,
     run_batch,
+    shift_clocks,
     skip_to,
 )
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import EVENT, restorable_shop
+from tests.support.people import events_with_erasure, interrupted_erasure, ticket_for
 from tests.support.platform import FastPollingLog, order_body, running_platform
 from tests.support.series.bookings import FREE
+from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.passes import OFFER, buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.priced_series import PRICED, accepted, paid_order
+from tests.support.series.priced_series import PRICED, accepted, as_staff, paid_order
 from tests.support.site.order_page import main_text
 from tests.support.tasks.causes import starting_in
 from veltrix.adapters.memory import MemoryLedger
@@ -322,13 +325,57 @@ async def test_a_survey_under_a_wrong_clock_is_repeated_once_the_clock_is_correc
         await register(platform, old, "Ada")
         await skip_to(platform, "2031-04-01")
         await let_names_expire(platform)
-        await pass_days(365)
+        await shift_clocks(365)
         assert (await expiry_setting(platform))["announced"] == 1
-        await pass_days(-365)
+        await shift_clocks(-365)
         await pass_days(0)
         assert (await expiry_setting(platform))["announced"] == 0
         await pass_days(15)
         assert await names(platform, old) == {"Ada"}
+
+
+async def test_a_jump_of_all_clocks_does_not_shorten_the_notice():
+    async with running_platform() as platform:
+        old = await open_event(platform)
+        await register(platform, old, "Ada")
+        await skip_to(platform, "2031-10-01")
+        await let_names_expire(platform)
+        await pass_days(4)
+        await shift_clocks(20)
+        assert (await expiry_setting(platform))["erases_at"][:10] == "2031-11-04"
+        await pass_days(9)
+        assert await names(platform, old) == {"Ada"}
+        await pass_days(1)
+        assert await names(platform, old) == set()
+
+
+@pytest.mark.parametrize("failing_erasure", [1, 2, 3])
+async def test_an_interrupted_batch_erases_the_person_from_the_remaining_events(failing_erasure):
+    async with running_platform() as platform:
+        events = [await open_event(platform, form=NEWS) for _ in range(3)]
+        for event in events:
+            seats = [ticket_for("Gus", "gus@example.org")]
+            await register(platform, event, "Nell", answers={"news": True}, seats=seats)
+        await skip_to(platform, "2031-10-01")
+        with interrupted_erasure(failing_erasure):
+            await run_batch(platform)
+            await asyncio.sleep(120)
+        assert await events_with_erasure(platform, events) == set(events)
+        assert (await expiry_setting(platform))["announced"] == 0
+
+
+async def test_a_buyer_without_an_address_stays_until_the_date_to_which_they_changed_has_expired():
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform)
+        body = order_body() | {"contact": {"name": "Walt", "email": ""}, "mail": False}
+        order = accepted(await platform.organizer.post(f"/v1/events/{events[0]}/registrations", json=body))
+        accepted(await as_staff(platform, order["link"], "other-dates", event=events[-1]))
+        await skip_to(platform, "2031-09-20")
+        await run_batch(platform)
+        assert await names(platform, events[0]) == await names(platform, events[-1]) == {"Walt"}
+        await skip_to(platform, "2031-12-01")
+        await pass_days(14)
+        assert await names(platform, events[0]) == await names(platform, events[-1]) == set()
 
 
 async def test_the_setting_is_refused_while_an_older_release_may_run():

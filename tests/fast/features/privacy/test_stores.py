@@ -58,7 +58,7 @@ EXEMPT_STORES_BY_REASON = {
         series_repair series-owner pass_sale consent_check unseen_consents name_expiry expiry_entries
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
         invitation-quota invitation-review mail_catch_up waiting_refund reaction_backlog reaction_cursor
-        membership-upload change consent_review provider_comparison settled_payment
+        membership-upload expiry_erasure change consent_review provider_comparison settled_payment
         refund-unsent stall statement_time task_review task_snapshots turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
         journal.journal_totals journal.journal_balances journal.order_invoices log.identity ledger.spots
@@ -475,13 +475,16 @@ async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent()
         await eventually(only_the_last_is_left)
 
 
-async def test_erasure_skips_and_counts_dates_that_the_caller_cannot_access():
+async def test_erasure_neither_covers_nor_reveals_dates_that_the_caller_cannot_access():
     async with running_platform() as platform:
         _, course = await create_course_series(platform)
         await successful_json(book_dates(platform, booking_body(course, "Zenobia", payment="at_door")))
         key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], platform.entropy, platform.clock)
         platform.add_member_key(key, course[:2])
         path = f"/v1/events/{course[0]}/erasures"
-        erased = await successful_json(platform.client(secret).post(path, json={"email": EMAIL}))
-        assert (erased["other_events"], erased["inaccessible_events"]) == ([course[1]], len(course) - 2)
+        client, person = platform.client(secret), {"email": EMAIL}
+        refunds = await successful_json(client.get(f"/v1/events/{course[0]}/refunds-due", params=person))
+        erased = await successful_json(client.post(path, json=person))
+        assert refunds["other_events"] == erased["other_events"] == [course[1]]
+        assert "inaccessible_events" not in refunds | erased
         assert all(await count_zenobia_mentions(platform, course[2:]))

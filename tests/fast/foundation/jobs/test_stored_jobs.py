@@ -82,7 +82,10 @@ STORED_JOBS = {
         ),
         ({"do": "decide", "registration": "reg_1", "keep": False, "operation": "returnMoney"}, {"dates": []}),
     ],
-    "erasure": [({"people": {"email": "ada@example.org"}}, {"erased_events": ["evt_1"]})],
+    "erasure": [
+        ({"people": {"email": "ada@example.org"}}, {"erased_events": ["evt_1"]}),
+        ({"people": {"email": "ada@example.org"}, "events": ["evt_1"]}, {}),
+    ],
     "answers": [({}, {"after": 0})],
     "name_count": [({"months": 6}, {})],
     "name_expiry": [({"batch": "b1", "erases": True}, {})],

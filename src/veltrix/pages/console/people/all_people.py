@@ -13,8 +13,8 @@ from urllib.parse import quote, urlencode
 from veltrix.domain import limits
 from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.people.consent_operations import WITHDRAWALS_PATH
-from veltrix.features.people.erasure import ERASURE_JOB
 from veltrix.features.people.schemas import EventBrief, PersonOrder, PersonPage, PersonProfile, PersonSummary
+from veltrix.features.privacy.erasure_jobs import ERASURE_JOB
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.pages import Fields, PageGroup, Visitor, console_form, console_page

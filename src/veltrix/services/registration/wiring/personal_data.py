@@ -20,6 +20,7 @@ from veltrix.features.people.erasure import OrganizationErasure
 from veltrix.features.people.expiry import NameExpiryWork
 from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.people.lookup import PersonLookup
+from veltrix.features.privacy.erasure_jobs import ErasureFallback
 from veltrix.features.privacy.erasure_scope import ErasureScopeFinder
 from veltrix.features.privacy.erasures import ErasureOperations
 from veltrix.features.privacy.person_records import PersonRecords, PersonRecordStore
@@ -44,6 +45,7 @@ def erasure_operations(base: Foundation, features: Features) -> ErasureOperation
         ErasureScopeFinder(base.ports.queries, base.ports.vault, base.event_cache, features.bookings.related),
         personal_data_stores(base, features),
         base.key_rotation,
+        ErasureFallback(base.ports.clock, features.jobs.runner),
     )
 
 
@@ -81,6 +83,7 @@ def name_expiry(base: Foundation, features: Features) -> NameExpiryWork:
         ExpiryStore(base.ports, base.signer),
         person_lookup(base, features),
         base.stores.payments,
+        features.bookings.related,
         organization_erasure(base, features),
         base.system_commands,
         features.jobs.runner,
