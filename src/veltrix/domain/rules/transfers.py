@@ -140,8 +140,10 @@ def may_transfer(spec: EventSpec, registration: Registration, ticket_number: int
     return is_allowed and registration.status not in UNDECIDED and not is_personal
 
 
-def has_fixed_address(spec: EventSpec, registration: Registration) -> bool:
-    """Return whether only the organizer may change the contact's address."""
+def has_fixed_address(spec: EventSpec, registration: Registration, ticket_number: int | None) -> bool:
+    """Return whether only the organizer may change the address of a ticket's guest, or else the contact's."""
+    if ticket_number is not None:
+        return any(map(spec.membership_terms, registration.ticket_types_of(ticket_number)))
     is_selected = bool(registration.approved) or registration.status is RegistrationStatus.ENTERED
     return is_selected or is_members_order(spec, registration)
 

@@ -58,6 +58,11 @@ class MembershipChecks:
     async def has_list(self, organizer: str, list_id: str) -> bool:
         return await self._store.get(organizer, list_id) is not None
 
+    async def list_name(self, organizer: str, list_id: str) -> str:
+        """Return the list's name, which is empty if the list was deleted."""
+        membership_list = await self._store.get(organizer, list_id)
+        return "" if membership_list is None else membership_list.name
+
     async def _matches(self, event: Event, email: str, kinds: Iterable[str]) -> dict[str, Match]:
         spec, now_ms = event.spec, self._clock.now_ms()
         days_by_list: dict[str, set[date]] = {}

@@ -74,7 +74,6 @@ class Destination:
     path: str
     query: Mapping[str, str]
     locale: str
-    remember: bool = False
 
 
 class MembershipProofs:
@@ -179,7 +178,7 @@ class MembershipProofs:
 
     async def _compose(self, event: Event, email: str, destination: Destination) -> RequestedMail:
         organizer = event.organizer
-        token = self._tokens.token(organizer, self._tokens.prove(email, remember=destination.remember))
+        token = self._tokens.token(organizer, self._tokens.prove(email))
         query = urlencode({**destination.query, TOKEN_FIELD: token})
         url = f"{self._settings.current.base_url}{destination.path}?{query}"
         mail = MembershipLinkMail(

@@ -5,7 +5,7 @@ A list's memberships are an address book. An address can have several of them, a
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import AsyncIterator, Collection, Iterable
 from datetime import date
 from typing import Final, NamedTuple
 
@@ -93,6 +93,12 @@ class MembershipStore:
             return (*household, *(membership for membership in added if membership.id not in known_ids))
 
         await self.households.update(organizer, list_id, [address], extended)
+
+    async def people(self, organizer: str) -> AsyncIterator[list[tuple[str, str]]]:
+        """Yield the name and address of every membership in all lists, in parts."""
+        for membership_list in await self.lists(organizer):
+            async for block in self.households.blocks(organizer, membership_list.id):
+                yield [(each.name, address) for address, household in block.items() for each in household]
 
     async def match(self, organizer: str, list_id: str, email: str, days: Collection[date]) -> Match:
         """Count the memberships of an address that cover all of `days`.

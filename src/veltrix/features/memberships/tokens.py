@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.formats.formatting.email_addresses import mailbox_of
 from veltrix.ports.system import Clock
 
 CODE_DIGITS: Final = 8
@@ -28,8 +29,6 @@ class ProvenAddress(NamedTuple):
     email: str
     last_day: int
     """The last day on which the proof works, counted from 1970."""
-    remember: bool = False
-    """Whether the device that opens the link is to remember the address."""
 
 
 class ProofTokens:
@@ -37,10 +36,11 @@ class ProofTokens:
         self._clock = clock
         self._cipher = AESSIV(hmac.digest(signer.secret, b"membership proof", "sha256"))
         self._code_key = hmac.digest(signer.secret, b"membership code", "sha256")
+        self._mark_key = hmac.digest(signer.secret, b"membership mark", "sha256")
 
-    def prove(self, email: str, *, days: int = 1, remember: bool = False) -> ProvenAddress:
+    def prove(self, email: str, *, days: int = 1) -> ProvenAddress:
         """Return a proof that works today and for `days` further days."""
-        return ProvenAddress(email, self._today() + days, remember)
+        return ProvenAddress(email, self._today() + days)
 
     def token(self, organizer: str, proof: ProvenAddress) -> str:
         """Return the token of a proof. It is deterministic, so that a repeated form is the same request."""
@@ -55,6 +55,10 @@ class ProofTokens:
             return None
         proof = msgspec.msgpack.decode(content, type=ProvenAddress)
         return proof if self._today() <= proof.last_day else None
+
+    def mark(self, organizer: str, email: str) -> str:
+        """Return a keyed hash by which a device notes the mailbox that it asked for. It proves nothing."""
+        return hmac.digest(self._mark_key, f"{organizer}\0{mailbox_of(email)}".encode(), "sha256")[:16].hex()
 
     def code(self, organizer: str, email: str) -> str:
         return self._code_of_day(organizer, email, self._today())

@@ -7,7 +7,7 @@ search lists it, once for each order.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import AsyncIterable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -43,8 +43,13 @@ def ticket_code_in(text: str) -> str | None:
     return None
 
 
-async def find_people(signer: Signer, events: Mapping[str, EventNames], text: str) -> list[Listed]:
-    """Return the people who match the text, or all with an address, in the order of `events`."""
+async def find_people(
+    signer: Signer, events: Mapping[str, EventNames], text: str, from_records: Mapping[str, Name]
+) -> list[Listed]:
+    """Return the people who match the text, or all with an address, in the order of `events`.
+
+    The results of `find_in_records` match too. Those without an order come last.
+    """
     matches = _selector(signer, events, text)
     people = dict[str | tuple[str, str], Listed]()
     for position, (event, entry) in enumerate(events.items()):
@@ -63,21 +68,40 @@ async def find_people(signer: Signer, events: Mapping[str, EventNames], text: st
                     person.name, person.is_selected = name, True
         if position % limits.EVENTS_READ_AT_ONCE == 0:
             await asyncio.sleep(0)
+    for email, name in sorted(from_records.items(), key=lambda item: item[1].words):
+        person = people.setdefault(email, Listed(name, event="", order=""))
+        if not person.is_selected:
+            person.name, person.is_selected = name, True
     return [person for person in people.values() if person.is_selected]
+
+
+async def find_in_records(records: AsyncIterable[list[tuple[str, str]]], text: str) -> dict[str, Name]:
+    """Return the names that match the text's words, by address. `records` are names with their addresses."""
+    found: dict[str, Name] = {}
+    if beginnings := _beginnings(text):
+        async for part in records:
+            for name in (Name(*record) for record in part):
+                if _has_all(name, beginnings):
+                    found.setdefault(name.email, name)
+            await asyncio.sleep(0)
+    return found
 
 
 def _selector(signer: Signer, events: Mapping[str, EventNames], text: str) -> Selector:
     if code := ticket_code_in(text):
         return _ticket_selector(signer, events, code)
-    beginnings = [(_at_start(word), _at_start(phonetic)) for word, phonetic in search_words(text)]
+    beginnings = _beginnings(text)
     if not beginnings:
         return lambda _event, found: bool(found.name.email)
+    return lambda _event, found: _has_all(found.name, beginnings)
 
-    def has_all_words(_event: str, found: NameInOrder) -> bool:
-        words = found.name.words
-        return all(word in words or phonetic in words for word, phonetic in beginnings)
 
-    return has_all_words
+def _beginnings(text: str) -> list[tuple[str, str]]:
+    return [(_at_start(word), _at_start(phonetic)) for word, phonetic in search_words(text)]
+
+
+def _has_all(name: Name, beginnings: list[tuple[str, str]]) -> bool:
+    return all(word in name.words or phonetic in name.words for word, phonetic in beginnings)
 
 
 def _at_start(word: str) -> str:

@@ -7,9 +7,10 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.features.memberships.store import MembershipStore
 from veltrix.features.people.lookup import PersonLookup
 from veltrix.features.people.name_cache import NameCache
-from veltrix.features.people.name_search import Listed, find_people
+from veltrix.features.people.name_search import Listed, find_in_records, find_people
 from veltrix.features.people.schemas import PersonPage, PersonProfile, PersonSummary, event_brief
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.foundation.schemas.registration_requests import email_spellings
@@ -39,6 +40,7 @@ class PeopleOperations:
     signer: Signer
     names: NameCache
     lookup: PersonLookup
+    memberships: MembershipStore
 
     @Operation(
         "GET",
@@ -47,8 +49,8 @@ class PeopleOperations:
         "List or find the people of all events",
         ORGANIZER,
         "Contacts, attendees and former holders, once for each e-mail address. A search also finds names "
-        "without an address. Names are decrypted on first use: while `complete` is false, repeat the "
-        "request. A search for a whole address is always complete.",
+        "without an address, and memberships. Names are decrypted on first use: while `complete` is false, "
+        "repeat the request. A search for a whole address is always complete.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(_SEARCH_PARAM, CURSOR, LIMIT),
@@ -68,7 +70,8 @@ class PeopleOperations:
         pages = hash_key_pages(self.queries, key.organizer, EventOrder.LATEST_START)
         events = [event async for event, _ in rows_of(pages) if key.can_access_event(event)]
         names, is_complete = await self.names.of_events(key.organizer, events)
-        people = await find_people(self.signer, names, text)
+        members = {} if key.events else await find_in_records(self.memberships.people(key.organizer), text)
+        people = await find_people(self.signer, names, text, members)
         end = start + limit
         items = await self._summaries(key.organizer, people[start:end], request.language)
         next_cursor = encode_cursor("people", key.organizer, end) if end < len(people) else None
@@ -103,7 +106,7 @@ class PeopleOperations:
                 name=person.name.text,
                 email=person.name.email or None,
                 orders=person.order_count,
-                latest_order=person.order,
+                latest_order=person.order or None,
                 latest_event=events.get(person.event),
             )
             for person in people

@@ -206,7 +206,7 @@ async def test_a_pass_for_a_members_ticket_needs_a_membership_only_when_it_is_bo
     dates = accepted(await platform.organizer.get(f"/v1/series/{series}/dates"))["items"]
     accepted(await passes.book(platform, links[0], dates[0]["event"]))
     (visit,) = await platform.ledger.registrations(Filter(dates[0]["event"]), -1, 10)
-    assert has_fixed_address((await platform.ledger.event(visit.event)).event.spec, visit)
+    assert has_fixed_address((await platform.ledger.event(visit.event)).event.spec, visit, ticket_number=None)
     assert visit.memberships == {CLUB: 1}
 
 

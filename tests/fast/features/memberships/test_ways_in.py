@@ -181,3 +181,18 @@ async def test_a_member_waits_within_the_limit_and_is_promoted_without_a_check(p
     await end_memberships(platform)
     accepted(await post_as_holder(platform, seated, "cancel"))
     assert (await fetch_registration(platform, waiting))["status"] in ("held", "confirmed")
+
+
+async def test_a_guest_cannot_pass_a_members_ticket_on_by_a_change_of_address(platform):
+    await create_club(platform, ADA)
+    event = await platform.open_event(**club_event())
+    guest = {"name": "Gus", "email": "gus@example.org"}
+    body = order_body(membership_proof=await prove(platform, event))
+    body["seats"] = [{"category": key, "attendee": guest} for key in ("std", "member")]
+    order = accepted(await platform.register(event, body))["registration"]
+    regular, members = [platform.signer.ticket_link(order["id"], number, holder=1) for number in (1, 2)]
+    form = {"key": "k" * 40, "email": "bo@example.org"}
+    assert (await platform.public.post(f"/r/{members}/address", data=form)).is_client_error
+    assert "bo@example.org" not in dict(mails(platform))
+    assert (await platform.public.post(f"/r/{regular}/address", data=form)).status_code == 303
+    assert f"/r/{members}/address" not in (await platform.public.get(f"/r/{members}?all=1")).text

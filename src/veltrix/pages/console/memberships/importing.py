@@ -78,6 +78,7 @@ async def _preview(visitor: Visitor, fields: Fields) -> HttpResponse:
         fields=shown,
         previewed=_fingerprint(shown),
         has_last_days=any(column.field == "last_day" for column in report.columns),
+        left_out=[column.heading or column.column for column in report.columns if not column.field],
         column_options=_column_options(visitor),
     )
 

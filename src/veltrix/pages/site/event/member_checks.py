@@ -7,7 +7,8 @@ The panel below such a ticket type is part of the ticket form, so the visitor's 
 3. `member_code` yields that proof without leaving the page, as an embedded form needs.
 
 Later forms carry the proof. On request, a cookie keeps it too. A proxy ignores cookies and serves the locked
-page, but the button is never cached, and then unlocks without a mail.
+page, but the button is never cached, and then unlocks without a mail. Until the proof arrives, the same
+cookie holds a mark of the address, so that a forwarded link is not remembered by another device.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from veltrix.features.memberships.proofs import TOKEN_FIELD, Destination, Member
 from veltrix.features.memberships.tokens import ProofTokens, ProvenAddress
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.settings import LiveSettings
+from veltrix.foundation.schemas.registration_requests import email_spellings
 from veltrix.foundation.web.form_errors import form_error
 from veltrix.foundation.web.problem_codes import problem_text
 from veltrix.foundation.web.problems import Problem
@@ -40,6 +42,7 @@ _PANEL_FIELDS: Final = ("for", "type", "email", "sent_to", "code", "remember", "
 _CHOICE_FIELD: Final = re.compile(rf"[nd]\.[\w-]{{1,64}}|code|ref|change|{SLOT_FIELD.pattern}")
 """The fields that the mailed link restores: quantities, dates, access code, referral and time slots."""
 _CHOICE_MAX_CHARS: Final = 200
+_MARK_DAYS: Final = 2  # as long as the mail can work
 
 
 class MemberPanel(NamedTuple):
@@ -51,6 +54,10 @@ class MemberPanel(NamedTuple):
     remember: bool = False
     error: str = ""
     status: int = 200
+    list_name: str = ""
+    """Empty if the list was deleted."""
+    ends_early: bool = False
+    """Whether the proven address has a membership today, but not on the ticket's first day."""
 
 
 class MemberCheck(NamedTuple):
@@ -119,9 +126,14 @@ class MemberChecks:
             )
             proof = new_proof or proof
         is_acting = any(fields[name] for name in ("for", "email", "code", "step"))
+        if panel is not None:
+            panel = await self._described(panel, event_by_type[type_key], proof)
+        cookie = None if is_framed(request) else self._new_cookie(request, organizer, panel, proof)
         if proof is None:
             is_expired = bool(token)
-            return MemberCheck(panel=panel, stays_on_tickets=is_acting or is_expired, is_expired=is_expired)
+            return MemberCheck(
+                panel=panel, stays_on_tickets=is_acting or is_expired, is_expired=is_expired, cookie=cookie
+            )
         # Forms and URLs never get a remembered proof's long life.
         last_day = min(proof.last_day, self._tokens.prove(proof.email).last_day)
         values[TOKEN_FIELD] = self._tokens.token(organizer, ProvenAddress(proof.email, last_day))
@@ -129,12 +141,28 @@ class MemberChecks:
         if type_key in allowances:
             panel = None
             values[QUANTITY_PREFIX + type_key] = "1"
-        cookie = None
-        if proof.remember and not is_framed(request):
-            days = limits.MEMBER_REMEMBERED_DAYS
-            lasting_token = self._tokens.token(organizer, self._tokens.prove(proof.email, days=days))
-            cookie = self._cookie(organizer, lasting_token, days)
         return MemberCheck(proof.email, allowances, panel, is_acting, cookie=cookie)
+
+    async def _described(self, panel: MemberPanel, event: Event, proof: ProvenAddress | None) -> MemberPanel:
+        """Add what the panel says about the list, and about a proven address that does not unlock it."""
+        list_id = _terms(event, panel.ticket_type).list_id
+        match = None if proof is None else await self._checks.match_today(event, list_id, proof.email)
+        return panel._replace(
+            list_name=await self._checks.list_name(event.organizer, list_id),
+            ends_early=match is not None and match.memberships > 0,
+        )
+
+    def _new_cookie(
+        self, request: HttpRequest, organizer: str, panel: MemberPanel | None, proof: ProvenAddress | None
+    ) -> tuple[bytes, bytes] | None:
+        """Mark a device that asks to be remembered, or exchange its mark for a lasting proof."""
+        if panel is not None and panel.is_sent and panel.remember:
+            return self._cookie(organizer, self._tokens.mark(organizer, panel.email), _MARK_DAYS)
+        if proof is None or _cookie_value(request, organizer) != self._tokens.mark(organizer, proof.email):
+            return None
+        days = limits.MEMBER_REMEMBERED_DAYS
+        lasting_token = self._tokens.token(organizer, self._tokens.prove(proof.email, days=days))
+        return self._cookie(organizer, lasting_token, days)
 
     async def _use_panel(
         self,
@@ -158,11 +186,11 @@ class MemberChecks:
         try:
             if panel.is_sent and (fields["code"] or fields["step"]):
                 proof = self._proofs.redeem(request, event.organizer, email, fields["code"])
-                return panel, proof._replace(remember=panel.remember)
+                return MemberPanel(type_key), proof
             if fields["email"] or fields["step"]:
                 destination = self._destination(request, event, panel, values)
                 self._proofs.send(request, event, [list_id], email, destination)
-                return panel._replace(is_sent=True), None
+                return panel._replace(email=email_spellings("/email", email)[0], is_sent=True), None
         except Problem as problem:
             return panel._replace(error=_error_text(problem, language), status=problem.status), None
         return panel, None
@@ -179,7 +207,7 @@ class MemberChecks:
         choice["member_type"] = panel.ticket_type
         choice["lang"] = self._pages.text_language(request)
         path = f"/e/{event.id}" if is_framed(request) else quote(request.scope["path"])
-        return Destination(path, choice, self._pages.mail_locale(request, event), panel.remember)
+        return Destination(path, choice, self._pages.mail_locale(request, event))
 
     async def _allowances(
         self, event_by_type: Mapping[str, Event], email: str, *, is_booking: bool
@@ -199,13 +227,17 @@ class MemberChecks:
     def _remembered(self, request: HttpRequest, organizer: str) -> ProvenAddress | None:
         if is_framed(request):
             return None
-        cookies = cookie_parser(request.headers.get(b"cookie", b"").decode("latin-1"))
-        return self._tokens.read(organizer, cookies.get(_COOKIE_PREFIX + organizer, ""))
+        return self._tokens.read(organizer, _cookie_value(request, organizer))
 
     def _cookie(self, organizer: str, token: str, days: int) -> tuple[bytes, bytes]:
         cookie = f"{_COOKIE_PREFIX}{organizer}={token}; Path=/; Max-Age={days * limits.DAY_MS // 1000}"
         secure = "; Secure" if self._settings.current.base_url.startswith("https:") else ""
         return b"set-cookie", f"{cookie}; HttpOnly; SameSite=Lax{secure}".encode()
+
+
+def _cookie_value(request: HttpRequest, organizer: str) -> str:
+    cookies = cookie_parser(request.headers.get(b"cookie", b"").decode("latin-1"))
+    return cookies.get(_COOKIE_PREFIX + organizer, "")
 
 
 def _events_by_member_type(events: Sequence[Event]) -> dict[str, Event]:

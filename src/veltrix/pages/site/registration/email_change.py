@@ -335,7 +335,7 @@ class EmailChangeOperations:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
-        if has_fixed_address(event.spec, registration) and access.ticket_number is None:
+        if has_fixed_address(event.spec, registration, access.ticket_number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         person = await self._person(registration, access.ticket_number)
         wait_s = self._rate_limits.take(

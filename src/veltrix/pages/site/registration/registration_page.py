@@ -369,8 +369,7 @@ class RegistrationRenderer:
                 access, builder, arrange, cache_inputs, placeholders, fmt.now_ms
             )
         registration, action = access.registration, lenient_query(request.scope).get("done", "")
-        is_contact = access.ticket_number is None
-        is_address_fixed = is_contact and has_fixed_address(event.spec, registration)
+        is_address_fixed = has_fixed_address(event.spec, registration, access.ticket_number)
         may_change_address = view.may_change and not is_address_fixed
         return {
             **sections,

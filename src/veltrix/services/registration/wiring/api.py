@@ -498,7 +498,13 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
             personal_data_stores(base, features),
             person_records(base, features),
         ),
-        PeopleOperations(base.ports.queries, base.signer, features.names, person_lookup(base, features)),
+        PeopleOperations(
+            base.ports.queries,
+            base.signer,
+            features.names,
+            person_lookup(base, features),
+            base.stores.memberships,
+        ),
         ConsentOperations(person_lookup(base, features), features.mails.news_consents),
         organization_erasure(base, features),
         NameExpiryOperations(

@@ -10,6 +10,7 @@ from tests.support.console.forms import form_of
 from tests.support.memberships.buying import ADA, CLUB, club_event, create_club, prove
 from tests.support.memberships.lists import Club, json_of
 from tests.support.platform import order_body
+from tests.support.site.order_page import main_text
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
@@ -129,3 +130,34 @@ async def test_today_is_the_day_in_the_time_zone_of_the_events(console):
     owner = await sign_in()
     for path in (f"/console/memberships/{club.id}", "/console/people/person?email=otto@example.org"):
         assert "Ended 13 January" in words_of(await owner.open(path))
+
+
+async def test_the_preview_names_the_columns_that_it_leaves_out(console):
+    platform, sign_in = console
+    club, owner = await Club.create(platform.organizer), await sign_in()
+    assert "Not imported" not in await upload(owner, club, "Name,Mail\nAda,ada@example.org")
+    preview = await upload(owner, club, "Name,Mail,Joined,Boat\nAda,ada@example.org,2020-03-01,Eight")
+    assert "Not imported: Joined, Boat" in preview
+
+
+async def test_the_erasure_of_a_shared_address_names_its_members(console):
+    platform, sign_in = console
+    club = await Club.create(platform.organizer)
+    for name in "Ada", "Byron":
+        await club.add(ADA, name)
+    page = await (await sign_in()).open(f"/console/people/person/erase?email={ADA}")
+    assert "Club members · Ada" in page and "Club members · Byron" in page
+
+
+async def test_people_finds_members_without_orders_unless_the_reader_is_limited(console):
+    platform, sign_in = console
+    club, event = await Club.create(platform.organizer), await platform.open_event()
+    await club.add(ADA, "Ada Rower")
+    await club.add("otto@example.org", "Otto Rower")
+    await club.add("bo@example.org", "Bo Thrower")
+    json_of(await platform.register(event, order_body("Ada")))
+    found = json_of(await platform.organizer.get("/v1/people", params={"q": "row"}))["items"]
+    assert [(person["name"], person["orders"]) for person in found] == [("Ada Rower", 1), ("Otto Rower", 0)]
+    assert "person?email=otto" in await (await sign_in()).open("/console/people?q=otto")
+    limited = await sign_in(Role.MANAGER, events=(event,))
+    assert "@example.org" not in main_text(await limited.open("/console/people?q=row"))

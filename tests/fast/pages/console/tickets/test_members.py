@@ -2,7 +2,9 @@
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.memberships.buying import CLUB, club_event, create_club, store_of
+from tests.support.memberships.buying import CLUB, club_event, create_club, member_type, store_of
+from tests.support.memberships.lists import Club
+from tests.support.series.passes import create_pass_sale
 
 
 async def memberships(platform, event):
@@ -47,3 +49,23 @@ async def test_a_copy_keeps_the_list_and_can_be_corrected_if_the_list_is_gone():
         assert "Membership list was deleted" in page
         await owner.send(form_of(page) | {"t1.members": ""})
         assert await memberships(platform, copy) == [None, None]
+
+
+async def test_none_of_several_lists_is_preselected():
+    async with running_console() as (platform, _, sign_in):
+        owner, event = await sign_in(), await platform.open_event()
+        await create_club(platform)
+        await Club.create(platform.organizer, "Choir")
+        editor = await owner.open(f"/console/events/{event}/tickets?add=t")
+        page = await owner.send(form_of(editor) | {"do": "members"})
+        assert [value for name, value in form_of(page).items() if name.endswith(".members")] == [""]
+        assert "stays valid" not in page
+
+
+async def test_the_form_of_a_pass_says_that_it_outlives_the_membership():
+    async with running_console() as (platform, _, sign_in):
+        await create_club(platform)
+        _, sale = await create_pass_sale(platform, categories=[member_type("std", 1200)])
+        (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
+        page = await (await sign_in()).open(f"/console/events/{sale}/tickets?edit=t-{offer['key']}")
+        assert "A pass stays valid after the membership ends" in page

@@ -12,6 +12,7 @@ from tests.support.memberships.buying import (
     club_event,
     code_in,
     create_club,
+    end_memberships,
     link_in,
     member_mails,
     member_type,
@@ -44,6 +45,10 @@ async def request_mail(platform, path, email=ADA, **fields):
 
 async def mailed_text(platform):
     return (await member_mails(platform))[-1][1]
+
+
+def cookie_from(response):
+    return {"cookie": response.headers["set-cookie"].partition(";")[0]}
 
 
 async def test_the_link_returns_to_the_choice_and_the_order_has_the_proven_address(platform):
@@ -91,10 +96,10 @@ async def test_an_embedded_form_takes_the_code_and_sets_no_cookie(platform):
 
 async def test_a_device_remembers_the_address_until_it_is_told_to_forget(platform):
     first, second = [await platform.open_event(**club_event()) for _ in range(2)]
-    await request_mail(platform, f"/e/{first}", member_remember="1")
+    sent = await request_mail(platform, f"/e/{first}", "Ada@Example.org", member_remember="1")
     link = link_in(await mailed_text(platform))
-    cookie = (await platform.public.get(link)).headers["set-cookie"]
-    assert "HttpOnly" in cookie
+    cookie = (await platform.public.get(link, headers=cookie_from(sent))).headers["set-cookie"]
+    assert "HttpOnly" in cookie and f"Max-Age={180 * 86_400}" in cookie
     wall_clock.advance(7 * limits.DAY_MS)
     platform.public.cookies.clear()
     assert "has expired" in (await platform.public.get(link)).text
@@ -114,13 +119,38 @@ async def test_a_device_remembers_the_address_until_it_is_told_to_forget(platfor
     assert ADA not in forgotten.text
 
 
+async def test_a_forwarded_link_is_not_remembered_and_asking_alone_unlocks_nothing(platform):
+    path = f"/e/{await platform.open_event(**club_event())}"
+    asked = await request_mail(platform, path, member_remember="1")
+    link = link_in(await mailed_text(platform))
+    platform.public.cookies.clear()
+    asked_by_stranger = await request_mail(platform, path, "bo@example.org", member_remember="1")
+    platform.public.cookies.clear()
+    for headers in ({}, cookie_from(asked_by_stranger)):
+        assert "set-cookie" not in (await platform.public.get(link, headers=headers)).headers
+    assert 'name="n.member"' not in (await platform.public.get(path, headers=cookie_from(asked))).text
+
+
+async def test_the_panel_names_the_list(platform):
+    page = await platform.public.get(f"/e/{await platform.open_event(**club_event())}")
+    assert "Club members" in (await submit(platform, page, member_for="member")).text
+
+
 async def test_a_membership_that_ends_before_the_event_is_explained(platform):
     await create_club(platform, "bo@example.org", last_day=date(2027, 1, 31))
     event = await platform.open_event(**club_event())
-    await request_mail(platform, f"/e/{event}", "bo@example.org")
-    page = await platform.public.get(link_in(await mailed_text(platform)))
+    sent = await request_mail(platform, f"/e/{event}", "bo@example.org")
+    assert "ends before" not in sent.text
+    mail = await mailed_text(platform)
+    for page in (
+        await platform.public.get(link_in(mail)),
+        await submit(platform, sent, member_code=code_in(mail)),
+    ):
+        assert "The membership of bo@example.org ends before this date" in words(page.text)
+        assert 'name="n.member"' not in page.text
+    await end_memberships(platform, "bo@example.org")
+    page = await platform.public.get(link_in(mail))
     assert "bo@example.org has no membership that is valid for this ticket" in words(page.text)
-    assert 'name="n.member"' not in page.text
 
 
 async def test_a_closed_event_offers_only_the_proof_and_says_if_its_list_is_gone(platform):
