@@ -69,7 +69,7 @@ async def create_membership_list(platform: RemotePlatform) -> None:
         membership = {"email": "clubbers@example.org", "name": name, "last_day": "2099-12-31"}
         added = await platform.api("acme", "POST", path, membership)
     platform.record_example("acme", membership_list=club["id"], membership=added["id"])
-    rows = b"Name,Mailadresse,Eintritt\nOlga Clubber,olga@example.org,2020-03-01\nNo Address,,"
+    rows = b"Nachname,Mailadresse,Eintritt\nOlga Clubber,olga@example.org,2020-03-01\nNo Address,,"
     path = f"/v1/membership-lists/{club['id']}/uploads"
     upload = await platform.api("acme", "POST", path, content=rows, content_type="text/csv")
     page = f"/console/memberships/{club['id']}/import/{upload['id']}"
